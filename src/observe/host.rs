@@ -75,6 +75,7 @@ pub(super) async fn look() -> Result<Host> {
             restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),
             damage,
             is_removed,
+            holds_restart_lock: StateFile::RestartLock.text()?.is_some(),
             is_paused: pause.is_some(),
             upgraded_machine: pause.filter(|machine| !machine.is_empty()),
         },

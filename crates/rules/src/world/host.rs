@@ -87,6 +87,8 @@ pub struct Server {
     pub damage: Option<&'static str>,
     /// A server that keeps exiting says that its cluster has removed it.
     pub is_removed: bool,
+    /// A run of this unit has taken the cluster's restart lock, and has not released it yet.
+    pub holds_restart_lock: bool,
     /// An operator has stopped it until further notice.
     pub is_paused: bool,
     /// Juju's id of this machine, if an upgrade of Ubuntu has paused the server.

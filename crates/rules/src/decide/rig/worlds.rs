@@ -142,6 +142,7 @@ fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
             is_paused: false,
             damage: None,
             is_removed: false,
+            holds_restart_lock: false,
         },
         tls: Tls {
             credentials: None,

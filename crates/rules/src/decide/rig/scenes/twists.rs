@@ -187,7 +187,7 @@ pub(super) const TOLD: [Twist; 36] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 58] = [
+pub(super) const FOUND: [Twist; 59] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
     twist("Ubuntu is being upgraded", |w| {
         w.host.server.is_paused = true;
@@ -205,6 +205,7 @@ pub(super) const FOUND: [Twist; 58] = [
         let inputs = crate::decide::server::blame::inputs(w).unwrap_or_default();
         change_config(w, Outcome::Rejected { inputs, refusal: Refusal::new("debug", "it ended") });
     }),
+    twist("this unit holds the restart lock", |w| w.host.server.holds_restart_lock = true),
     twist("the snap is not mounted", |w| not_usable(w, Unready::NotMounted("230".into()))),
     twist("the snap is disabled", |w| not_usable(w, Unready::NotInUse)),
     twist("nothing to install from", |w| {

@@ -134,6 +134,7 @@ fn host(model: &Model, unit: &Unit) -> Host {
         None => {}
     }
     host.disk.deleted = server.and_then(|one| one.deleted);
+    host.server.holds_restart_lock = model.left_lock == Some(unit.number);
     host.server.lifetime.reading_s = 60;
     host.server.lifetime.failed_startup_check = server.is_some_and(|one| one.failed_check);
     if service == Service::Running {

@@ -257,3 +257,9 @@ fn one_of_two_members_keeps_the_lock_if_its_machine_goes_down_before_it_warns() 
     let ops = [vec![SpoilOption(Some(Flaw::Exits))], vec![Advance(1); 4], vec![SwitchOff(1)]];
     assert_eq!(play(2, &ops.concat()), Ok(()));
 }
+
+#[test]
+fn one_of_two_members_warns_in_a_later_hook_if_its_rollback_is_slow() {
+    use Op::*;
+    assert_eq!(play(2, &[SpoilOption(Some(Flaw::Exits)), Advance(1), FallBehind(0), Hook(0)]), Ok(()));
+}
