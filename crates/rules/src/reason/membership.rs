@@ -119,8 +119,9 @@ reasons! {
         remedy: "No action is needed.";
     StillNeeded { why: Advice }
         Waiting: "Leaving: {why}",
-        meaning: "The other members need this member for a quorum, or too few of the remaining units have \
-            joined. `etcd/1 holds the lock` means that the named unit is restarting or upgrading. This unit \
+        meaning: "The other members need this member for a quorum, too few of the remaining units have \
+            joined, or clients know only the addresses of departing members. \
+            `etcd/1 holds the lock` means that the named unit is restarting or upgrading. This unit \
             keeps serving, and its hook keeps failing until the member can leave.",
         remedy: "Wait until the units that the status names have joined or finished, and bring back any \
             members that are down. If the members' data differs, run `replace-data` first.";

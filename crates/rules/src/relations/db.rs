@@ -16,6 +16,9 @@ pub(super) const ENDPOINT: Description = Description {
     credentials: Some(PairIn::Keys),
 };
 
+/// The key with the client URLs, separated by commas.
+pub(super) const ENDPOINTS: &str = "connection_string";
+
 /// A complete set of client data. There is no incomplete one, because consumers misinterpret a partial set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientData {
@@ -36,7 +39,7 @@ pub struct ClientData {
 /// To this unit's databag.
 pub fn publish(data: &ClientData) -> Changes {
     let endpoints = sorted(&data.endpoints).join(",");
-    with_credentials(data, vec![("connection_string", endpoints), ("version", data.version.to_string())])
+    with_credentials(data, vec![(ENDPOINTS, endpoints), ("version", data.version.to_string())])
 }
 
 /// `keys`, and the three keys for credentials that `db` and `proxy` have in common.

@@ -4,7 +4,7 @@
 
 use etcd_charm_ports::juju::{Databag, RelationId};
 
-use super::Changes;
+use super::{Changes, db};
 
 /// The relation's tag follows.
 const PREFIX: &str = "published-";
@@ -12,6 +12,14 @@ const PREFIX: &str = "published-";
 /// For a unit's databag on this relation; `None` if there is no copy that can be read.
 pub fn read(application: &Databag, relation: &RelationId) -> Option<Changes> {
     serde_json::from_str(application.get(&format!("{PREFIX}{}", relation.tag()))?).ok()
+}
+
+/// The client URLs in the copies for all `db` relations.
+pub fn client_urls(application: &Databag) -> Vec<String> {
+    let texts = application.iter().filter(|(key, _)| key.starts_with(PREFIX));
+    let copies = texts.filter_map(|(_, text)| serde_json::from_str::<Changes>(text).ok());
+    let lists = copies.filter_map(|mut copy| copy.remove(db::ENDPOINTS)?);
+    lists.flat_map(|list| Vec::from_iter(list.split(',').map(str::to_owned))).collect()
 }
 
 /// To the application's databag.

@@ -21,6 +21,7 @@ use crate::decide::versions::upgrade;
 use crate::decide::{Next, Waiting, advice};
 use crate::event::{Event, LeavingHook};
 use crate::reason::MembershipReason;
+use crate::relations::for_joiners;
 use crate::remedy::{Advice, Remedy, advise};
 use crate::state::recovery::Recovery;
 use crate::step::{Removal, Step, StepKind};
@@ -190,9 +191,11 @@ fn why_needed(w: &World) -> Option<String> {
     let is_refused = w.host.fails_startup_check() && w.own_status().is_none();
     let has_wrong_data =
         is_set_back || (is_refused && w.etcd.divergence.as_ref().is_none_or(|it| it.names(own)));
+    let awaits_joiners =
+        || why_too_few_stay(w, &staying, members).or_else(|| why_clients_need(w, own, members));
     // A member with the wrong data has nothing to hand over, and nobody can join while it is down.
     quorum::why_not_remove(own, members, &w.etcd.health)
-        .or_else(|| if has_wrong_data { None } else { why_too_few_stay(w, &staying, members) })
+        .or_else(|| if has_wrong_data { None } else { awaits_joiners() })
         .or_else(still_counts)
 }
 
@@ -237,6 +240,21 @@ fn why_too_few_stay(w: &World, staying: &BTreeSet<&UnitName>, members: &[Member]
     (all > 0 && ready < needed).then(|| {
         format!("the remaining units have too few healthy members ({ready} of {all}, needed: {needed})")
     })
+}
+
+/// A joining unit gives clients the Juju leader's list of members, which a departing or joining leader does not update.
+/// If that list has only departing members, clients that read the joining unit would have no server left.
+fn why_clients_need(w: &World, own: MemberId, members: &[Member]) -> Option<String> {
+    // An unhealthy or diverged member is of no use to clients, and keeps new units from joining.
+    if !w.is_healthy(own) || !has_trusted_data(w, own) {
+        return None;
+    }
+    let joining = w.units_without_voter().find(|unit| !w.peers.leaving.contains(*unit))?;
+    let urls = for_joiners::client_urls(&w.peers.application);
+    let listed = || members.iter().filter(|member| member.client_urls.iter().any(|url| urls.contains(url)));
+    let is_listed = listed().any(|member| member.id == own);
+    let are_all_leaving = listed().all(|member| member.id == own || w.is_leaving(member));
+    (is_listed && are_all_leaving).then(|| format!("clients need this member until {joining} has joined"))
 }
 
 /// Without a majority no member is trusted. The operator may have removed the unit before the difference was known, so

@@ -47,6 +47,29 @@ fn the_last_voter_stays_until_new_members_vote() {
     assert!(matches!(next(&w), Next::Do(_)), "all remaining units vote");
 }
 
+#[test]
+fn a_member_stays_while_a_joining_unit_gives_clients_no_other_address() {
+    let with_list = |urls: &str, stay: &[&str]| {
+        let mut w = leaver(&three(), stay);
+        let copy = serde_json::json!({ "connection_string": urls });
+        w.peers.application.insert("published-db-7".into(), copy.to_string());
+        w
+    };
+    let leaves =
+        |w: &World| matches!(next(w), Next::Do(Step::MoveLeadership { .. } | Step::RemoveMember { .. }));
+    let stay = ["etcd/1", "etcd/2", "etcd/3"];
+    let mut w = with_list("https://10.0.0.1:2379", &stay);
+    assert_eq!(waits_for(&w), "Leaving: clients need this member until etcd/3 has joined");
+    w.etcd.health.insert(MemberId(100), Health::Lagging);
+    assert!(leaves(&w), "a lagging member can always be removed");
+    assert!(leaves(&with_list("https://10.0.0.1:2379", &stay[..2])), "all units have joined");
+    assert!(
+        leaves(&with_list("https://10.0.0.1:2379,https://10.0.0.2:2379", &stay)),
+        "a listed member stays"
+    );
+    assert!(leaves(&leaver(&three(), &stay)), "there are no clients");
+}
+
 /// The machine of etcd/2 is dead.
 #[test]
 fn a_member_that_the_others_need_for_their_quorum_stays() {
