@@ -12,6 +12,8 @@ pub(super) enum Excuse {
     NoWorkingFile,
     /// A charm that is locked out gets no answer from a healthy server either, so it cannot judge a change.
     LockedOutOfTrial,
+    /// A machine went down between a rollback and the end of that hook, and its warning and lock have expired.
+    RollbackUnpublished,
     /// A restore has warned that it cannot fence the old cluster.
     UnfencedRestore,
     /// Members that a recovery has given up may serve until their next hook.

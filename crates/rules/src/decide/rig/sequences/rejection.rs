@@ -116,6 +116,18 @@ impl Model {
         self.trials.first = Some((number, value));
     }
 
+    /// Sees that the warning or the lock of a unit that is down has expired. Its member will return healthy, and only
+    /// its own disk knows of the rollback.
+    pub fn watch_expiry(&mut self, number: Machine) {
+        let Some(unit) = self.units.get(&number) else { return };
+        let has_tried = self.trials.first.is_some_and(|(first, _)| first == number);
+        let has_rolled_back = !unit.heartbeat_ms().is_some_and(is_bad);
+        if has_tried && has_rolled_back && UnitRecord::read(&unit.bag).refused_config.is_none() {
+            Excuse::RollbackUnpublished.grant();
+            self.trials.reopen();
+        }
+    }
+
     /// Sees that the charm rejects a configuration or a version on this unit.
     pub fn watch_rejection(&mut self, number: Machine) {
         if self.is_catching_up(number) {
@@ -262,4 +274,11 @@ fn one_of_two_members_keeps_the_lock_if_its_machine_goes_down_before_it_warns() 
 fn one_of_two_members_warns_in_a_later_hook_if_its_rollback_is_slow() {
     use Op::*;
     assert_eq!(play(2, &[SpoilOption(Some(Flaw::Exits)), Advance(1), FallBehind(0), Hook(0)]), Ok(()));
+}
+
+#[test]
+fn no_member_stays_down_if_a_machine_goes_down_before_it_publishes_its_rollback() {
+    use Op::*;
+    let ops = [vec![SpoilOption(Some(Flaw::Exits))], vec![Advance(2); 5], vec![SwitchOff(2)]];
+    assert_eq!(play(3, &ops.concat()), Ok(()));
 }

@@ -80,8 +80,11 @@ pub(super) fn run_hooks(model: &mut Model) {
         // The warning and the restart lock expire with their leases. Only a quorum revokes a lease, and a new raft leader
         // starts all leases again.
         let has_quorum = model.numbers().into_iter().any(|unit| model.servers.quorum_of(unit).is_some());
-        for holder in [&mut model.warner, &mut model.left_lock] {
-            holder.take_if(|unit| has_quorum && !model.units.get(unit).is_some_and(Unit::is_up));
+        let expired = [&mut model.warner, &mut model.left_lock].map(|holder| {
+            holder.take_if(|unit| has_quorum && !model.units.get(unit).is_some_and(Unit::is_up))
+        });
+        for holder in expired.into_iter().flatten() {
+            model.watch_expiry(holder);
         }
         // A refused action, or a hook that is already under way, leaves a status from before the latest events.
         let is_stale = model.units.values().any(|unit| unit.deed.is_some() || unit.run.is_some());
