@@ -3,10 +3,11 @@
 //! serving and the hook that would end it fails, so that Juju keeps the machine and retries. What cannot be
 //! done here, because the machine may vanish, the leader does later.
 //!
-//! Most of the remaining units must also be working voters, unless this member's data was set back. Without
-//! confirmation from a quorum the member counts as needed. A needed member that an earlier hook has stopped starts
-//! again, unless it is paused or its data was set back, and it is published if nobody could find the cluster
-//! otherwise. Only an operator's `juju resolved --no-retry` bypasses this.
+//! Most of the remaining units must also be working voters, unless this member's data was set back. If clients
+//! know only departing members, one of those stays until all remaining units have joined. Without confirmation from a
+//! quorum the member counts as needed. A needed member that an earlier hook has stopped starts again, unless it is
+//! paused or its data was set back, and it is published if nobody could find the cluster otherwise.
+//! Only an operator's `juju resolved --no-retry` bypasses this.
 
 use std::collections::BTreeSet;
 
@@ -245,16 +246,15 @@ fn why_too_few_stay(w: &World, staying: &BTreeSet<&UnitName>, members: &[Member]
 /// A joining unit gives clients the Juju leader's list of members, which a departing or joining leader does not update.
 /// If that list has only departing members, clients that read the joining unit would have no server left.
 fn why_clients_need(w: &World, own: MemberId, members: &[Member]) -> Option<String> {
-    // An unhealthy or diverged member is of no use to clients, and keeps new units from joining.
-    if !w.is_healthy(own) || !has_trusted_data(w, own) {
-        return None;
-    }
     let joining = w.units_without_voter().find(|unit| !w.peers.leaving.contains(*unit))?;
     let urls = for_joiners::client_urls(&w.peers.application);
     let listed = || members.iter().filter(|member| member.client_urls.iter().any(|url| urls.contains(url)));
-    let is_listed = listed().any(|member| member.id == own);
     let are_all_leaving = listed().all(|member| member.id == own || w.is_leaving(member));
-    (is_listed && are_all_leaving).then(|| format!("clients need this member until {joining} has joined"))
+    // An unhealthy or diverged member is of no use to clients, and keeps new units from joining.
+    let usable = listed().map(|member| member.id).filter(|id| w.is_healthy(*id) && has_trusted_data(w, *id));
+    // One member is enough, and the joining unit may be waiting for the machine of another.
+    let is_chosen = usable.min() == Some(own);
+    (are_all_leaving && is_chosen).then(|| format!("clients need this member until {joining} has joined"))
 }
 
 /// Without a majority no member is trusted. The operator may have removed the unit before the difference was known, so

@@ -70,6 +70,19 @@ fn a_member_stays_while_a_joining_unit_gives_clients_no_other_address() {
     assert!(leaves(&leaver(&three(), &stay)), "there are no clients");
 }
 
+#[test]
+fn only_one_of_several_departing_members_stays_for_the_clients() {
+    let members = [0, 1, 2, 3].map(|number| member(number, false));
+    let mut w = leaver(&members, &["etcd/1", "etcd/2", "etcd/3", "etcd/4"]);
+    w.peers.leaving.insert("etcd/1".parse().unwrap());
+    let copy = serde_json::json!({ "connection_string": "https://10.0.0.1:2379,https://10.0.0.2:2379" });
+    w.peers.application.insert("published-db-7".into(), copy.to_string());
+    let needed = |w: &World| [100, 101].map(|id| why_clients_need(w, MemberId(id), &members).is_some());
+    assert_eq!(needed(&w), [true, false]);
+    w.etcd.health.insert(MemberId(100), Health::Lagging);
+    assert_eq!(needed(&w), [false, true]);
+}
+
 /// The machine of etcd/2 is dead.
 #[test]
 fn a_member_that_the_others_need_for_their_quorum_stays() {
