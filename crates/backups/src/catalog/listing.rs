@@ -1,5 +1,6 @@
 //! Reads the [`catalog`](crate::catalog) from a store. The simulation runs the same code on its model of a store.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -75,11 +76,13 @@ pub(crate) async fn poll(store: &impl Folders, source: &mut Source, scope: Scope
     let cuts = source.is_folded.then(|| Cuts::of(source));
     if let Scope::Tip { revision } = scope
         && let Some(newest) = source.timelines.last_mut()
-        && !newest.segments.is_empty()
+        && let [.., previous, _] = newest.segments[..]
     {
         let log = Log { store, source: &source.name, cuts };
         let mut extended = newest.clone();
-        let has_known_end = log.extend(&mut extended).await?;
+        // The last segment alone does not show that the store was emptied: its writer uploads it again if the
+        // response to the first upload was lost.
+        let has_known_end = log.extend(&mut extended, previous.last.revision).await?;
         let end = extended.log_end();
         if has_known_end && !extended.is_forked && (end > newest.log_end() || end == revision) {
             *newest = extended;
@@ -170,30 +173,31 @@ impl<F: Folders> Log<'_, F> {
     /// Makes the timeline's log current, from the revision `first` on at least.
     async fn update(&self, timeline: &mut Timeline, first: i64) -> Result<()> {
         let is_deep_enough = !timeline.segments.is_empty() && timeline.listed_from <= first;
-        if is_deep_enough && self.extend(timeline).await? {
+        if is_deep_enough && self.extend(timeline, timeline.log_end()).await? {
             return Ok(());
         }
         timeline.restart_log(first);
-        self.extend(timeline).await?;
+        self.extend(timeline, first).await?;
         // A log that ends long before its last full backup must still show its tip.
         if timeline.segments.is_empty() && first > 0 {
             timeline.restart_log(0);
-            self.extend(timeline).await?;
+            self.extend(timeline, 0).await?;
         }
         Ok(())
     }
 
-    /// Adds the segments after the timeline's last one. Returns whether the store still has that one.
-    async fn extend(&self, timeline: &mut Timeline) -> Result<bool> {
+    /// Lists from the revision `from` on, and adds the segments after the timeline's last one. Returns whether the store
+    /// still has that segment, and the one that ends with `from`.
+    async fn extend(&self, timeline: &mut Timeline, from: i64) -> Result<bool> {
         let id = timeline.id;
         let known_end = timeline.log_end();
-        let from = known_end.max(timeline.listed_from);
-        let mut has_known_end = false;
+        let mut missing_ends = BTreeSet::from([from, known_end]);
+        let from = from.max(timeline.listed_from);
         let found = |object| {
             match object {
                 LogObject::Damaged(segment) => mark_damaged(&mut timeline.segments, segment),
-                LogObject::Segment { segment, .. } if segment.last.revision == known_end => {
-                    has_known_end = true
+                LogObject::Segment { segment, .. } if segment.last.revision <= known_end => {
+                    missing_ends.remove(&segment.last.revision);
                 }
                 LogObject::Segment { segment, bytes } => {
                     if self.cuts.is_some() && timeline.objects.is_multiple_of(PAGES_PER_FOLD * F::PAGE) {
@@ -207,7 +211,7 @@ impl<F: Folders> Log<'_, F> {
         };
         self.store.list_log(self.source, id, from, found).await?;
         self.tidy(timeline);
-        Ok(has_known_end)
+        Ok(missing_ends.is_empty())
     }
 
     fn tidy(&self, timeline: &mut Timeline) {
