@@ -81,7 +81,9 @@ impl Coordinator {
     pub fn listing_fails(&mut self) {
         self.listings.end(Attempt::Failed(self.now()));
         self.vacant_since = None;
-        self.saved.lag.fail(self.now());
+        if !self.view().is_some_and(|view| self.may_have_diverged(view)) {
+            self.saved.lag.fail(self.now());
+        }
     }
 
     /// Draws the conclusions from a listing that has succeeded. `spool` has the segments that wait on this unit now.
@@ -154,6 +156,9 @@ impl Coordinator {
     fn confirm_stored(&mut self, findings: &Findings) {
         let view = &findings.view;
         let Some(lineage) = view.lineage else { return };
+        if self.may_have_diverged(view) {
+            return;
+        }
         if !self.settings.has_log() {
             // Without a change log, one full backup of this era is all that the store can be asked for.
             let has_full = view.own_full().is_some_and(|full| full.timeline.era >= Some(self.era()));
@@ -170,6 +175,12 @@ impl Coordinator {
         {
             self.saved.note_landmark(timeline, full, self.settings.log_window());
         }
+    }
+
+    /// Whether this member contradicts the store while it is disputed or not responding. The store may then be right to
+    /// lack its revisions, so they do not count as missing.
+    fn may_have_diverged(&self, view: &View) -> bool {
+        self.member.is_none() && view.newest.is_some() && view.lineage == Some(Lineage::Foreign)
     }
 
     pub(super) fn view(&self) -> Option<&View> {

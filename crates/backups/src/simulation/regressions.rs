@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use etcd_charm_rules::options::Tiers;
+
 use super::faults::Fault::{self, *};
 use super::faults::{busy, idle};
 use super::run::{self, Mode};
 use super::scenario::{Deployment, ONE_UNIT, Scenario, THREE_UNITS};
-use super::stage::Link::{Hangs, Refuses};
+use super::stage::Link::{Hangs, Refuses, Works};
 use super::stage::MINUTE;
 use super::stage::Supervision::{Dies, Stopped};
 
@@ -118,4 +120,22 @@ fn a_cluster_that_was_set_back_keeps_its_last_full_backup_while_new_ones_fail() 
     let first = [writes, SetBack(9, 13), Pass { ticks: 20, busy: 5 }, Replace(0), Compact];
     let second = [writes, SetBack(10, 8), FillStores, Days(3)];
     assert_true(Deployment { keep: 1, window: 10 * MINUTE, ..THREE_UNITS }, &[&first[..], &second].concat());
+}
+
+/// A comparison cannot name the diverged member while the third one is down.
+#[test]
+fn a_member_with_disputed_data_does_not_report_that_the_backups_are_missing() {
+    let disputed = [Pass { ticks: 2, busy: 5 }, MissWrites(1, 4), PowerOff(2), busy(45), idle(130)];
+    let failed_listing = [Link(1, Refuses), idle(10), Link(1, Works), idle(70)];
+    assert_true(THREE_UNITS, &[&disputed[..], &failed_listing].concat());
+}
+
+#[test]
+fn an_emptied_store_is_noticed_although_its_last_segment_is_uploaded_again() {
+    let some_writes = |ticks, busy| Pass { ticks, busy };
+    let aged = [some_writes(10, 5), busy(20), LoseAnswers, busy(45), Restore, Days(1), some_writes(2, 1)];
+    let emptied =
+        [some_writes(20, 5), FillStores, some_writes(10, 1), busy(20), Empty(0), some_writes(45, 5)];
+    let tiers = Tiers { hourly: 0, daily: 3, weekly: 1, monthly: 1, yearly: 1 };
+    assert_true(Deployment { tiers, ..THREE_UNITS }, &[&aged[..], &emptied].concat());
 }
