@@ -109,6 +109,8 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
     assert_eq!(model.run_action("etcd/0", &["maintain"])["disarmed"], "none");
     what_fills_the_database_is_named(&model);
     model.check_all().settle(3);
+    // A new member replays the whole raft log, which has the writes that filled the database but no defragmentation.
+    model.configure("quota_backend_bytes=0").settle(3);
     crate::diverging::a_member_with_other_data_is_named_and_replaced(&model);
     model.assert_no_hook_failed();
 }
