@@ -133,6 +133,7 @@ impl Coordinator {
 
     /// Advances the clocks. The service calls this before every other method.
     pub fn tick(&mut self, clock: ClockReading) {
+        self.saved.clocks.check_for_jump(self.clock, clock);
         self.clock = clock;
         self.saved.tick(clock);
     }

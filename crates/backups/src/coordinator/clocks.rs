@@ -65,6 +65,15 @@ impl Clocks {
         self.others = others.into_iter().map(Clock::of).collect();
     }
 
+    /// If this machine's clock has jumped, forgets the voters' clocks that would confirm it. They were read before the
+    /// jump, and may have been corrected since.
+    pub fn check_for_jump(&mut self, before: ClockReading, now: ClockReading) {
+        let own = Clock::of(now);
+        if !own.agrees_with(Clock::of(before)) {
+            self.others.retain(|other| !other.agrees_with(own));
+        }
+    }
+
     /// Updates the believed clock: one that two voters agree on, or else this machine's unless a jump of it was noticed
     /// within the last hour.
     pub fn tick(&mut self, now: ClockReading) {

@@ -139,3 +139,11 @@ fn an_emptied_store_is_noticed_although_its_last_segment_is_uploaded_again() {
     let tiers = Tiers { hourly: 0, daily: 3, weekly: 1, monthly: 1, yearly: 1 };
     assert_true(Deployment { tiers, ..THREE_UNITS }, &[&aged[..], &emptied].concat());
 }
+
+#[test]
+fn a_clock_that_jumps_is_not_confirmed_by_an_old_reading_of_another() {
+    let one_voter_left = [Days(8), Supervise(1, Dies), Cut(0)];
+    let wrong_in_turn = [Clock(1, -62_706), busy(45), Clock(2, -62_795), busy(45)];
+    let deployment = Deployment { keep: 3, window: MINUTE, ..THREE_UNITS };
+    assert_true(deployment, &[&one_voter_left[..], &wrong_in_turn].concat());
+}
