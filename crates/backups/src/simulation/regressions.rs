@@ -147,3 +147,12 @@ fn a_clock_that_jumps_is_not_confirmed_by_an_old_reading_of_another() {
     let deployment = Deployment { keep: 3, window: MINUTE, ..THREE_UNITS };
     assert_true(deployment, &[&one_voter_left[..], &wrong_in_turn].concat());
 }
+
+/// The uncertain clock dates the undone writes too loosely to contradict a timeline that continues from before them.
+#[test]
+fn writes_that_were_undone_before_their_upload_count_for_a_restore_by_time() {
+    let few_writes = |ticks| Pass { ticks, busy: 1 };
+    let unsent = [few_writes(10), Clock(0, 76_686), Link(0, Hangs), idle(45), Pass { ticks: 2, busy: 5 }];
+    let undone = [few_writes(20), SetBack(8, 0), Heal, few_writes(20)];
+    assert_true(Deployment { keep: 4, ..ONE_UNIT }, &[&unsent[..], &undone].concat());
+}
