@@ -156,3 +156,8 @@ fn writes_that_were_undone_before_their_upload_count_for_a_restore_by_time() {
     let undone = [few_writes(20), SetBack(8, 0), Heal, few_writes(20)];
     assert_true(Deployment { keep: 4, ..ONE_UNIT }, &[&unsent[..], &undone].concat());
 }
+
+#[test]
+fn another_unit_takes_over_from_a_member_that_began_to_lag_while_the_cluster_was_idle() {
+    assert_true(THREE_UNITS, &[busy(10), Calm, Lag(0), idle(45), busy(45)]);
+}

@@ -122,12 +122,16 @@ impl Oracle {
 
     fn check_takeover(&mut self, stage: &Stage, lag: Duration) {
         let now = stage.now;
-        if self.troubles.only_lag_since.is_some_and(|since| now >= since + TAKEOVER_WITHIN) {
-            let verdict = Verdict::of(lag <= STORED_WITHIN)
-                .excuse(Excuse::ObjectJustLost, self.troubles.is_just_harmed(now));
-            self.verdicts
-                .record(Lie::HeldBack, verdict, || format!("at {now} a write has been missing for {lag:?}"));
-        }
+        let Some(since) = self.troubles.only_lag_since.filter(|since| now >= *since + TAKEOVER_WITHIN) else {
+            return;
+        };
+        let mut writes = stage.etcd.living().line.iter().map(|state| stage.etcd.states[*state].at);
+        let first_late = writes.find(|at| *at >= since + STORED_WITHIN);
+        let verdict = Verdict::of(lag <= STORED_WITHIN)
+            .excuse(Excuse::LagJustSeen, first_late.is_some_and(|at| now < at + MINUTE))
+            .excuse(Excuse::ObjectJustLost, self.troubles.is_just_harmed(now));
+        self.verdicts
+            .record(Lie::HeldBack, verdict, || format!("at {now} a write has been missing for {lag:?}"));
     }
 
     fn check_green(&mut self, stage: &Stage, unit: usize, service: &Service, lag: Duration) {

@@ -48,6 +48,8 @@ pub enum Excuse {
     ObjectJustLost,
     /// The store was emptied or the cluster set back within the last minute.
     JustUpset,
+    /// The cluster was idle while a member began to lag. A takeover starts only once the store lacks a write.
+    LagJustSeen,
     /// The unit's member or settings were those of an earlier cluster until this tick.
     JustRejoined,
     /// The clock has jumped since the report was written, and its reader takes the report's age from that clock.
