@@ -78,7 +78,7 @@ pub(super) async fn release(world: &World) {
 /// Deals with the lock that an earlier step or a killed run of this unit has left, once there is a quorum. A
 /// member that is down needs none: the others see that for themselves.
 pub async fn give_back_left_lock(world: &World) {
-    if world.members().is_none() || !is_noted() {
+    if world.members().is_none() || !world.host.server.holds_restart_lock {
         return;
     }
     if world.host.software.pending_upgrade.is_none() || world.host.server.service != Service::Running {
