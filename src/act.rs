@@ -14,6 +14,7 @@ mod first_answer;
 mod membership;
 mod owner;
 mod pause;
+mod preload;
 mod recovery;
 mod release;
 mod remove_snap;

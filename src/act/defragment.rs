@@ -17,7 +17,7 @@ use etcd_charm_rules::world::{World, room};
 
 use super::membership::{another, own};
 use super::restart::{serve_again, under_restart_lock};
-use super::{StepError, snap};
+use super::{StepError, preload, snap};
 use crate::servers::ClusterLock;
 
 /// Time for a member to catch up with the writes that it missed.
@@ -132,6 +132,7 @@ async fn while_stopped(world: &World, before: &MemberStatus) -> Result<i64, Step
     // A server that somebody else has started meanwhile is waiting for the old file, and must never get it.
     stop().await?;
     let replaced = replaced.map(drop).inspect_err(|error| tracing::warn!("{error:#}"));
+    preload::other_members(world).await;
     snap::start_service(world).await?;
     serve_again(world).await?;
     replaced?;

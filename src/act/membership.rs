@@ -27,7 +27,7 @@ pub(super) async fn who_answers(world: &World) -> Vec<bool> {
     join_all(Servers::voters(world).others.into_iter().map(ask)).await
 }
 
-fn credentials(world: &World) -> Result<Credentials, StepError> {
+pub(super) fn credentials(world: &World) -> Result<Credentials, StepError> {
     Ok(world.host.client_credentials().context("cannot reach etcd without credentials")?)
 }
 

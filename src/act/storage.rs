@@ -14,7 +14,7 @@ use etcd_charm_rules::reason::Reason;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::{Owner, Place, Reading, World, room};
 
-use super::{StepError, files, replace_etcd, restart};
+use super::{StepError, files, preload, replace_etcd, restart};
 
 /// The copy of a separate log until it is complete, within the data directory.
 const PARTIAL_LOG: &str = "member/.wal.partial";
@@ -112,6 +112,7 @@ pub(super) async fn move_data(
         if moved.is_ok() {
             leave(from, to);
         }
+        preload::other_members(world).await;
         let serves = replace_etcd::start(world).await;
         moved?;
         serves

@@ -65,20 +65,49 @@ mod long {
 
     on_kinds!(a_member_comes_back_from_an_interrupted_defragmentation: OLD; PRESENT, NEXT, COMING);
 
+    /// Runs `meanwhile` while the member is stopped, and returns what the action has printed.
+    fn defragment_with_pause(model: &Model, meanwhile: impl FnOnce()) -> String {
+        // This takes the database's lock as soon as the server has stopped, which makes etcd's tool wait.
+        let hold =
+            format!("exec 8<{DATA}/member/snap/db; flock -w 200 8 && within 'rm /tmp/release 2>/dev/null'");
+        let mut holder = model.watch(UNIT, &hold);
+        let action = model.start(&["run", "--wait=5m", UNIT, "restart", "defrag=true", "--format", "json"]);
+        wait_until("the member to stop", || model.shell(UNIT, &format!("ls {DATA}/")).contains("defrag.new"));
+        meanwhile();
+        model.shell(UNIT, "touch /tmp/release");
+        assert!(holder.wait().unwrap().success());
+        String::from_utf8(action.wait_with_output().unwrap().stdout).unwrap()
+    }
+
+    /// How often this unit's server has been asked to read its whole database without blocking its clients.
+    fn preloads(model: &Model, unit: &str) -> u64 {
+        let count = ". /etc/profile.d/etcd.sh; \
+            curl -sS --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY https://127.0.0.1:2379/metrics | \
+            sed -n 's/^etcd_mvcc_hash_duration_seconds_count //p'";
+        model.shell(unit, count).trim().parse().unwrap()
+    }
+
+    #[test]
+    fn the_other_members_preload_their_databases_unless_one_of_them_hangs() {
+        let model = &crate::backups::cluster(crate::NEXT, 3, &[]);
+        model.settle(3);
+        let counts = || ["etcd/0", "etcd/2"].map(|unit| preloads(model, unit));
+        let mut while_stopped = [0; 2];
+        defragment_with_pause(model, || while_stopped = counts());
+        assert_eq!(counts(), while_stopped.map(|count| count + 1));
+
+        let server = model.server_pid("etcd/2");
+        defragment_with_pause(model, || drop(model.shell("etcd/2", &format!("kill -STOP {server}"))));
+        model.etcdctl(UNIT, "put quorum restored");
+        model.shell("etcd/2", &format!("kill -CONT {server}"));
+    }
+
     #[test]
     fn a_member_that_gets_the_fragmented_file_back_is_not_stopped_again() {
         let model = &crate::backups::cluster(crate::NEXT, 3, &["etcd_settings=snapshot-catchup-entries=10"]);
         model.settle(3);
         fragment(model);
-        // This takes the database's lock as soon as the server has stopped, which makes etcd's tool wait.
-        let hold = format!("exec 8<{DATA}/member/snap/db; flock -w 200 8 && within 'test -e /tmp/release'");
-        let mut holder = model.watch(UNIT, &hold);
-        let action = model.start(&["run", "--wait=5m", UNIT, "restart", "defrag=true", "--format", "json"]);
-        wait_until("the member to stop", || model.shell(UNIT, &format!("ls {DATA}/")).contains("defrag.new"));
-        fill(model, 0..250, "bytes(1)");
-        model.shell(UNIT, "touch /tmp/release");
-        assert!(holder.wait().unwrap().success());
-        let printed = String::from_utf8(action.wait_with_output().unwrap().stdout).unwrap();
+        let printed = defragment_with_pause(model, || fill(model, 0..250, "bytes(1)"));
         assert!(printed.contains("missed too many writes"), "{printed}");
         let server = model.server_pid(UNIT);
         assert!(model.failing_action(UNIT, &RESTART).contains("not stopped again"));
