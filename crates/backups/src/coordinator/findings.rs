@@ -45,6 +45,9 @@ pub(super) struct Findings {
     pub has_hole: bool,
     /// The store's change log has got further since the listing before.
     pub has_advanced: bool,
+    /// A closed timeline of this unit has revisions after the listed tip. They wait for their upload, or were uploaded
+    /// during the listing.
+    pub is_tip_outdated: bool,
 }
 
 impl Coordinator {
@@ -90,6 +93,8 @@ impl Coordinator {
     /// `writer` is a random number for the timeline's id, in case this unit founds one.
     pub fn end_listing(&mut self, start: ListingStart, found: Found<'_>, spool: &[Segment], writer: u32) {
         let Found { source, manifest, answer } = found;
+        // This comes first, because the next call forgets the timelines that have just been uploaded.
+        let is_tip_outdated = self.has_recorded_beyond_tip(source);
         self.check_own_timelines(source, spool);
 
         let mut view = View::of(source, &self.settings, &self.saved, self.view(), self.time().latest);
@@ -105,6 +110,7 @@ impl Coordinator {
             misses_backups: self.saved.misses_backups(&self.settings, source),
             has_hole: self.shows_hole(&view, start),
             has_advanced: self.shows_advance(&view),
+            is_tip_outdated,
             view,
         };
         self.remember(source, &findings);
@@ -124,6 +130,16 @@ impl Coordinator {
             answer.fingerprint = self.known_tip(newest).map(|tip| tip.fingerprint);
         }
         lineage::of(newest, &self.settings, self.era(), answer)
+    }
+
+    fn has_recorded_beyond_tip(&self, source: &Source) -> bool {
+        let Some(newest) = source.timelines.last() else { return false };
+        let Some(tip) = newest.tip() else { return false };
+        let mut closed = self.saved.own_timelines.iter().filter(|own| !own.is_open && own.is_published);
+        closed.any(|own| {
+            let extends_newest = own.id() == newest.id || own.origin.parent == Some(newest.id);
+            extends_newest && own.end > tip.revision
+        })
     }
 
     fn shows_hole(&self, view: &View, start: ListingStart) -> bool {

@@ -16,7 +16,6 @@ use super::findings::Findings;
 use super::lineage::Lineage;
 use super::recording::Recorder;
 use super::saved_state::OwnTimeline;
-use super::uploads::Disposition;
 use super::view::View;
 use crate::format::names::{Link, Origin, Segment, TimelineId, Tip};
 
@@ -99,12 +98,8 @@ impl Coordinator {
             Some(Transition::Discard) => self.discard(),
             None => {}
         }
-        // This unit has recorded the newest timeline beyond its tip and then had to close it, as after a set-back.
-        // Continuing from that tip would claim that nothing had happened since.
-        let extends_newest = |segment: &Segment| {
-            Some(segment.timeline) == view.newest && self.disposition(segment) != Disposition::Delete
-        };
-        if self.role() == Role::Observer && self.can_continue(view) && !spool.iter().any(extends_newest) {
+        // After a set-back, continuing from an outdated tip would claim that nothing had happened since.
+        if self.role() == Role::Observer && self.can_continue(view) && !findings.is_tip_outdated {
             self.saved.position = view.newest.zip(view.tip);
         }
     }

@@ -165,6 +165,22 @@ fn a_standby_discards_its_segments_if_the_writer_comes_back() {
     assert_eq!(coordinator.disposition(&segment), Disposition::Delete);
 }
 
+/// The spool is empty when the listing ends, as it is if the segment was uploaded after the store had been read.
+#[test]
+fn a_unit_that_was_set_back_does_not_continue_from_before_its_own_segments() {
+    for is_origin_stored in [false, true] {
+        let mut scene = scene(1);
+        let (mut coordinator, segment) = standby(&mut scene);
+        coordinator.step_down();
+        if is_origin_stored {
+            let origin = coordinator.unsent_origin();
+            scene.source.timelines.push(Timeline { origin, ..Timeline::empty(segment.timeline) });
+        }
+        scene.list(&mut coordinator, 1011);
+        assert_eq!(coordinator.saved.position, None, "origin stored: {is_origin_stored}");
+    }
+}
+
 #[test]
 fn a_standby_takes_over_in_its_turn_and_again_if_a_later_timeline_stalls() {
     let mut scene = scene(1);
