@@ -17,7 +17,7 @@ pub(super) const ENDPOINT: Description = Description {
 };
 
 /// The key with the client URLs, separated by commas.
-pub(super) const ENDPOINTS: &str = "connection_string";
+pub(super) const CONNECTION_STRING: &str = "connection_string";
 
 /// A complete set of client data. There is no incomplete one, because consumers misinterpret a partial set.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct ClientData {
 /// To this unit's databag.
 pub fn publish(data: &ClientData) -> Changes {
     let endpoints = sorted(&data.endpoints).join(",");
-    with_credentials(data, vec![(ENDPOINTS, endpoints), ("version", data.version.to_string())])
+    with_credentials(data, vec![(CONNECTION_STRING, endpoints), ("version", data.version.to_string())])
 }
 
 /// `keys`, and the three keys for credentials that `db` and `proxy` have in common.

@@ -18,7 +18,7 @@ pub fn read(application: &Databag, relation: &RelationId) -> Option<Changes> {
 pub fn client_urls(application: &Databag) -> Vec<String> {
     let texts = application.iter().filter(|(key, _)| key.starts_with(PREFIX));
     let copies = texts.filter_map(|(_, text)| serde_json::from_str::<Changes>(text).ok());
-    let lists = copies.filter_map(|mut copy| copy.remove(db::ENDPOINTS)?);
+    let lists = copies.filter_map(|mut copy| copy.remove(db::CONNECTION_STRING)?);
     lists.flat_map(|list| Vec::from_iter(list.split(',').map(str::to_owned))).collect()
 }
 
