@@ -1,4 +1,4 @@
-//! Prepares the other members for the start of this unit's server after a long planned stop.
+//! Prepares the other members for the start of this unit's server after a defragmentation or a storage move.
 //!
 //! A starting server makes the others hash their data, which blocks their clients until every page has been read. The
 //! comparison before the stop has cached those pages, but the kernel may have evicted them since.
@@ -36,15 +36,21 @@ async fn preload_all(members: &[&Member], world: &World) -> Result<()> {
         let url = member.client_urls.first().context("a member has not started")?;
         clients.push(Client::connect(url, &credentials)?.of_cluster(world.cluster()));
     }
-    tokio::select! {
-        loaded = try_join_all(clients.iter().map(preload)) => Ok(loaded.map(drop)?),
-        error = first_failed_read(&clients) => Err(error.into()),
-    }
+    while_all_serve(&clients, try_join_all(clients.iter().map(preload))).await??;
+    Ok(())
 }
 
 async fn preload(client: &Client) -> Result<(), etcd::Error> {
     let timeout = etcd::patience(client.status().await?.db_size_bytes);
     client.clone().with_timeout(timeout).preload_database().await
+}
+
+/// Cancels `work` when a read through one of these clients fails.
+async fn while_all_serve<T>(clients: &[Client], work: impl Future<Output = T>) -> Result<T, etcd::Error> {
+    tokio::select! {
+        result = work => Ok(result),
+        error = first_failed_read(clients) => Err(error),
+    }
 }
 
 /// Does not return while all of these members serve.
@@ -54,5 +60,25 @@ async fn first_failed_read(clients: &[Client]) -> etcd::Error {
             return error;
         }
         tokio::time::sleep(QUORUM_CHECK_INTERVAL).await;
+    }
+}
+
+#[cfg(feature = "against-etcd")]
+#[cfg(test)]
+mod against_etcd {
+    use etcd_charm_ports::etcd::test_server::{Pki, Server, binaries};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn slow_work_is_cancelled_when_a_member_stops_serving() {
+        let pki = Pki::new();
+        let mut server = Server::alone(&binaries()[0], &pki).await;
+        let clients = [server.client.clone()];
+        let work = async {
+            server.kill().await;
+            tokio::time::sleep(etcd::patience(0)).await;
+        };
+        assert!(while_all_serve(&clients, work).await.is_err());
     }
 }

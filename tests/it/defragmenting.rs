@@ -99,6 +99,7 @@ mod long {
         let server = model.server_pid("etcd/2");
         defragment_with_pause(model, || drop(model.shell("etcd/2", &format!("kill -STOP {server}"))));
         model.etcdctl(UNIT, "put quorum restored");
+        assert!(model.log().contains("could not preload the other members' databases"));
         model.shell("etcd/2", &format!("kill -CONT {server}"));
     }
 
