@@ -65,7 +65,8 @@ pub async fn update(store: &impl Folders, source: &mut Source, depth: Depth) -> 
 /// What one of the service's regular listings asks the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// Only the end of the newest log, if that has grown or ends with the cluster's `revision`: one request.
+    /// Only the end of the newest log, if that has grown or ends with the cluster's `revision`: one request. A log
+    /// with fewer than two segments is listed as for `News`.
     Tip { revision: i64 },
     /// Also new timelines, full backups, drills and marks: three requests.
     News,
