@@ -37,6 +37,8 @@ pub struct Troubles {
     is_calm: bool,
     /// Since when a member has lagged, if that is the only fault since the last calm.
     only_lag_since: Option<Timestamp>,
+    /// When the stores last had no room for a full backup.
+    stores_full_at: Timestamp,
     /// For each unit, when it last had a reason to be critical.
     troubled_at: Vec<Timestamp>,
     /// For each unit, when it was last a member of an earlier cluster, or its service believed so.
@@ -95,6 +97,9 @@ impl Oracle {
         let lags: Vec<Duration> = stage.shelves.iter().map(|shelf| self.lag(stage, shelf)).collect();
         if let [shared_store] = lags[..] {
             self.check_takeover(stage, shared_store);
+        }
+        if stage.store_rules.is_full {
+            self.troubles.stores_full_at = stage.now;
         }
         for (unit, service) in services.iter().enumerate() {
             let machine = &stage.machines[unit];
@@ -155,6 +160,7 @@ impl Oracle {
             .excuse(Excuse::ClockBelieved, self.clocks.is_believed(now))
             .excuse(Excuse::JustHealed, now < self.troubles.troubled_at[unit] + 2 * MINUTE)
             .excuse(Excuse::FullBackupRefused, says_none && stage.store_rules.is_full)
+            .excuse(Excuse::JustHealed, says_none && now < self.troubles.stores_full_at + 2 * MINUTE)
             .excuse(Excuse::ClockInDoubt, says_overdue && self.clocks.is_in_doubt(now));
         self.verdicts
             .record(Lie::FalseRed, verdict, || format!("at {now} unit {unit} is critical: {}", report.words));
