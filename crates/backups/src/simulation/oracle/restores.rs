@@ -32,7 +32,10 @@ impl Oracle {
         let member = if random.bool() && has_living_data { stage.member(unit) } else { None };
         let shelf = &stage.shelves[stage.shelf_of(unit)];
         let listed_end = shelf.names.timelines.last().and_then(|newest| newest.segments.last());
-        wishes.extend(listed_end.map(|end| Wish::Time(end.last.at.min(stage.now))));
+        let end_time = listed_end.map(|end| end.last.at.min(stage.now));
+        // The exact time in a full backup's ID selects that backup, however uncertain the clock was.
+        let names_full = |at: Timestamp| shelf.names.fulls().any(|full| full.id.at == at);
+        wishes.extend(end_time.filter(|at| !names_full(*at)).map(Wish::Time));
         self.check_restores(stage, shelf, &wishes, member);
     }
 
