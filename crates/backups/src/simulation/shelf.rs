@@ -81,6 +81,8 @@ pub struct Shelf {
     pub pruned: BTreeMap<State, Timestamp>,
     /// The revisions of the full backups and origins that the store has lost.
     pub lost: BTreeSet<i64>,
+    /// The states in the segments that the store has lost.
+    pub lost_states: BTreeSet<State>,
     /// In how many segments each state is.
     logged: BTreeMap<State, usize>,
 }
@@ -231,19 +233,26 @@ impl Shelf {
 
     pub fn lose(&mut self, random: &mut fastrand::Rng) {
         if let Some(object) = random.choice(self.objects()) {
-            self.lost.extend(match object {
-                Expired::Full(full) => Some(full.id.revision),
-                Expired::Origin(origin) => Some(origin.tip.revision),
-                _ => None,
-            });
-            self.delete(object);
+            self.lose_object(object);
         }
     }
 
     pub fn lose_last_segment(&mut self) {
         if let Some(segment) = self.logs.keys().next_back() {
-            self.delete(Expired::Segment(*segment));
+            self.lose_object(Expired::Segment(*segment));
         }
+    }
+
+    fn lose_object(&mut self, object: Expired) {
+        self.lost.extend(match object {
+            Expired::Full(full) => Some(full.id.revision),
+            Expired::Origin(origin) => Some(origin.tip.revision),
+            _ => None,
+        });
+        if let Expired::Segment(segment) = object {
+            self.lost_states.extend(self.logs[&segment].entries.iter().map(|entry| entry.state));
+        }
+        self.delete(object);
     }
 
     /// Everything that is there, without the code that lists it.

@@ -58,6 +58,10 @@ impl Oracle {
                 let mut states: Vec<State> = (0..etcd.states.len()).collect();
                 states.retain(|state| (hole.after + 1..=hole.until).contains(&etcd.states[*state].revision));
                 states.retain(|state| !shelf.has_logged(*state) && !etcd.states[*state].is_diverged);
+                // A lost segment leaves a true hole, even if a copy in another timeline has expired.
+                if states.iter().any(|state| shelf.lost_states.contains(state)) {
+                    continue;
+                }
                 let pruned: Option<Vec<_>> = states.iter().map(|state| shelf.pruned.get(state)).collect();
                 let pruned_at = pruned.into_iter().flatten().max();
                 let mut ends = shelf.backups().filter(|backup| backup.full.id.revision == hole.until);
