@@ -161,3 +161,11 @@ fn writes_that_were_undone_before_their_upload_count_for_a_restore_by_time() {
 fn another_unit_takes_over_from_a_member_that_began_to_lag_while_the_cluster_was_idle() {
     assert_true(THREE_UNITS, &[busy(10), Calm, Lag(0), idle(45), busy(45)]);
 }
+
+#[test]
+fn a_clock_that_was_corrected_while_the_service_was_down_is_doubted_only_for_a_while() {
+    for skew_ms in [-55_874, 55_874] {
+        let corrected = [Clock(0, skew_ms), Days(9), Heal, Supervise(0, Stopped), Days(5)];
+        assert_true(ONE_UNIT, &[&corrected[..], &[Calm, Days(5), Calm]].concat());
+    }
+}

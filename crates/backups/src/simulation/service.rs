@@ -114,6 +114,10 @@ pub struct Service {
     pub reported_skew_ms: i64,
     /// Since when its saved state has followed this machine's clock without a break.
     pub remembers_since: Timestamp,
+    /// By how much this machine's clock was wrong when the service last saved its state.
+    saved_skew_ms: i64,
+    /// When the service last saved its state after a jump of this machine's clock.
+    pub noticed_jump_at: Timestamp,
     process: Option<Process>,
     /// That of `create-backup`.
     action: Option<Snapshot>,
@@ -182,6 +186,10 @@ impl Service {
             if process.turns % 3 == 1 {
                 turn.save(process);
                 self.remembers_since = self.remembers_since.min(stage.now);
+                if self.saved_skew_ms != stage.machines[unit].skew_ms {
+                    self.saved_skew_ms = stage.machines[unit].skew_ms;
+                    self.noticed_jump_at = stage.now;
+                }
             }
             self.report = Some(process.coordinator.report(&[], None));
             self.trouble = process.coordinator.trouble(&[], None);

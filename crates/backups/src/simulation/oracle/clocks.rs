@@ -13,7 +13,7 @@ pub struct WrongClocks {
     misled_at: Vec<Timestamp>,
     /// Since when some clock has been wrong, while one is.
     wrong_since: Option<Timestamp>,
-    /// The latest time, true or shown, at which a clock was wrong.
+    /// The latest time, true or shown, at which a clock was wrong or a lone member noticed its correction.
     wrong_until: Timestamp,
     /// When a wrong clock was last believed.
     believed_at: Timestamp,
@@ -37,15 +37,24 @@ impl WrongClocks {
 
     /// A lone member can doubt its clock only if it has seen it jump, and not for ever.
     pub fn watch(&mut self, stage: &Stage, services: &[Service]) {
+        self.watch_corrections(stage, services);
         let Some(unit) = stage.machines.iter().position(|machine| machine.skew_ms != 0) else {
             self.wrong_since = None;
             return;
         };
-        let quorum = stage.quorum(stage.machines[unit].cluster);
-        let is_alone = quorum == [unit];
         let is_recent = self.wrong_since.is_some_and(|since| stage.now < since + HOUR / 2);
         let can_doubt = is_recent && self.has_seen_jump(stage, &services[unit]);
-        self.watch_unit(stage, unit, is_alone && !can_doubt);
+        self.watch_unit(stage, unit, is_alone(stage, unit) && !can_doubt);
+    }
+
+    /// A lone member's service cannot tell when the clock was corrected while it was down, so its doubt begins when it
+    /// runs again.
+    fn watch_corrections(&mut self, stage: &Stage, services: &[Service]) {
+        for (unit, service) in services.iter().enumerate() {
+            if service.noticed_jump_at > self.wrong_until && is_alone(stage, unit) {
+                self.wrong_until = service.noticed_jump_at;
+            }
+        }
     }
 
     /// Whether the service knew the true time before its clock went wrong.
@@ -84,4 +93,8 @@ impl WrongClocks {
     pub fn is_in_doubt(&self, now: Timestamp) -> bool {
         now < self.wrong_until + 2 * HOUR
     }
+}
+
+fn is_alone(stage: &Stage, unit: usize) -> bool {
+    stage.quorum(stage.machines[unit].cluster) == [unit]
 }
