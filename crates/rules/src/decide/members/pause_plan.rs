@@ -15,6 +15,7 @@ use crate::world::room::{SPARE_BYTES, shortage};
 use crate::world::{Data, Service, World, history, quorum};
 
 const NO_VOTER: &str = "this unit has no voting member; see its status";
+const BEING_REMOVED: &str = "this unit is being removed; see its status";
 
 /// A pause that may begin.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +26,12 @@ pub struct Pause {
 
 /// The pause of this unit's member, or why it is refused.
 pub fn pause(w: &World, is_forced: bool) -> Result<Pause, String> {
+    // Without a quorum, a departing member may be the one that keeps the others from starting. Other departing units
+    // cannot publish a failed startup check, and the last hook does not see the remaining units.
+    let may_unblock_others = is_forced && w.members().is_none();
+    if w.event.is_leaving() && !may_unblock_others {
+        return Err(BEING_REMOVED.to_owned());
+    }
     if let Some(why) = why_not_now(w) {
         return Err(why);
     }
@@ -62,11 +69,6 @@ fn has_voter(w: &World) -> bool {
 
 /// What not even `force` overrides.
 fn why_not_now(w: &World) -> Option<String> {
-    // A departing member may be the one that keeps the others from starting, and so from letting it leave.
-    let may_obstruct = w.members().is_none() && w.peers.all().any(|peer| peer.record.fails_startup_check);
-    if w.event.is_leaving() && !may_obstruct {
-        return Some("this unit is being removed; see its status".to_owned());
-    }
     let has_none = || (!has_voter(w)).then(|| NO_VOTER.to_owned());
     w.host.why_half_done().or_else(|| w.host.why_not_stop()).or_else(has_none)
 }
@@ -93,6 +95,9 @@ fn why_no_return(w: &World) -> Option<String> {
 
 /// The step that restarts this unit's member, or why there is none. The step itself waits for the other members.
 pub fn restart(w: &World) -> Result<Step, String> {
+    if w.event.is_leaving() {
+        return Err(BEING_REMOVED.to_owned());
+    }
     let refusal = w.why_paused().or_else(|| why_not_now(w)).or_else(|| why_not_restart(w));
     if let Some(why) = refusal.or_else(|| why_no_return(w)) {
         return Err(why);

@@ -109,6 +109,17 @@ fn a_paused_unit_keeps_its_certificates_current() {
 }
 
 #[test]
+fn a_departing_unit_accepts_only_a_forced_pause_without_a_quorum() {
+    let mut w = cluster(3);
+    w.event = Event::Leaving(LeavingHook::Stop);
+    assert_eq!(pause(&w, true).unwrap_err(), BEING_REMOVED);
+    lose_quorum(&mut w);
+    assert_eq!(pause(&w, false).unwrap_err(), BEING_REMOVED);
+    assert_eq!(restart(&w).unwrap_err(), BEING_REMOVED);
+    assert!(pause(&w, true).is_ok());
+}
+
+#[test]
 fn a_paused_unit_leaves_unless_its_member_is_needed() {
     let mut w = paused();
     w.event = Event::Leaving(LeavingHook::Stop);

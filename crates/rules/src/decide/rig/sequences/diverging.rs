@@ -313,3 +313,11 @@ fn a_departing_member_may_be_resumed_while_no_majority_agrees() {
         assert_eq!(play(3, &[&[diverge][..], &rest, &[Settle, Compare(0)]].concat()), Ok(()));
     }
 }
+
+#[test]
+fn a_departing_member_can_be_paused_for_others_that_cannot_publish_their_failed_check() {
+    use Op::*;
+    let removed = [Diverge(2, Difference::ChangedValue), RemoveUnit(0), RemoveUnit(1), AddUnit];
+    let rebooted = [Reboot(1), Reboot(0), RemoveUnit(2), Settle, Compare(0)];
+    assert_eq!(play(3, &[&removed[..], &rebooted].concat()), Ok(()));
+}
