@@ -8,6 +8,7 @@
 //! | is starting or catching up | | wait |
 //! | runs, and is overdue | are enough for a quorum with it | reject |
 //! | | are too few | wait; for a version only while their machines may be booting |
+//! | | are not visible in a departing unit's last hook | reject a configuration |
 
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use etcd_charm_ports::etcd::PortAnswer;
 use super::history::is_superseded;
 use super::quorum::quorum;
 use super::{Data, OwnServer, Service, World};
+use crate::event::{Event, LeavingHook};
 
 /// After a power cut the other machines may need this long to start.
 const ALL_START_BY: Duration = Duration::from_secs(900);
@@ -82,10 +84,13 @@ pub struct Trial {
 impl Trial {
     /// The trial of whatever this unit's server was last started with.
     pub fn of(w: &World, tried: Tried) -> Trial {
+        // The last hook of a departing unit does not see the remaining units, so it would wait for them for ever.
+        let sees_nobody = w.event == Event::Leaving(LeavingHook::Stop) && w.peers.visible().next().is_none();
+        let cannot_wait = tried == Tried::Configuration && sees_nobody;
         Trial {
             tried,
             start: start(w),
-            lacks_others: lacks_others(w),
+            lacks_others: !cannot_wait && lacks_others(w),
             uptime: Duration::from_secs(w.machine_up_s),
         }
     }

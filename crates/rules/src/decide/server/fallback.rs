@@ -1,6 +1,7 @@
 //! The last working configuration returns if etcd does not serve with a new one; [`Trial`] says when. Invariants:
 //!
-//! - A server that is slow, or whose peers are down, has rejected nothing and keeps its file.
+//! - A server that is slow, or whose peers are down, has rejected nothing and keeps its file. Only the last hook of a
+//!   departing unit, which cannot see those peers, does not wait for them.
 //! - While one unit's refusal stands, every member keeps the file that it has served with.
 //! - That file never brings back an address, a member's identity or a trust that has ended.
 //!

@@ -282,3 +282,11 @@ fn no_member_stays_down_if_a_machine_goes_down_before_it_publishes_its_rollback(
     let ops = [vec![SpoilOption(Some(Flaw::Exits))], vec![Advance(2); 5], vec![SwitchOff(2)]];
     assert_eq!(play(3, &ops.concat()), Ok(()));
 }
+
+#[test]
+fn the_last_hook_of_a_departing_unit_rolls_back_a_setting_that_isolates_it() {
+    use Op::*;
+    let joining = [AddUnit, Advance(1), SpoilOption(Some(Flaw::Isolates)), Advance(1)];
+    let removed = [Advance(0), Advance(1), RemoveUnit(0), Advance(1)];
+    assert_eq!(play(1, &[joining, removed].concat()), Ok(()));
+}
