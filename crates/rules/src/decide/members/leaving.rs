@@ -323,9 +323,10 @@ fn way_on(w: &World) -> Vec<Advice> {
         all.extend(startup_check::about_quorum(w));
     }
     let Some(members) = w.members() else {
-        // A server that runs reports the lost quorum itself, but only with the units that it knows.
-        let is_running = w.host.server.service == Service::Running;
-        if !is_running || (w.last_known().is_empty() && w.peers.units.is_empty()) {
+        // The status of a running server reports the lost quorum, but only with the units that it knows, and not during
+        // an upgrade, restore or recovery.
+        let reports_quorum = w.host.server.service == Service::Running && w.host.half_done().is_none();
+        if !reports_quorum || (w.last_known().is_empty() && w.peers.units.is_empty()) {
             all.extend(stayers(w).into_iter().map(|unit| advice::about_obstacle(w, unit)));
         }
         // The last hook no longer sees the others, and a silent server cannot tell it that they have gone on.

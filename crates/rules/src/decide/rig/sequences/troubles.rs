@@ -255,3 +255,9 @@ fn a_damaged_leader_can_leave_while_two_new_units_wait_for_it() {
     let damage = Op::Damage(0, Share::One, Damage::Database);
     assert_eq!(play(3, &[damage, Op::AddUnit, Op::RemoveUnit(0), Op::AddUnit]), Ok(()));
 }
+
+#[test]
+fn a_unit_that_departs_during_its_upgrade_names_the_machine_that_it_waits_for() {
+    use Op::*;
+    assert_eq!(play(2, &[FallBehind(0), RollOut, Hook(0), RemoveUnit(0), SwitchOff(1)]), Ok(()));
+}
