@@ -106,7 +106,7 @@ pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
          certificates only after that"
             .to_owned()
     } else if w.authority.is_internal() {
-        "see the leader's status".to_owned()
+        "check the leader's status".to_owned()
     } else {
         format!(
             "make it issue new certificates, or run juju config {application} certificate_authority=internal"

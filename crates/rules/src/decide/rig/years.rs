@@ -201,6 +201,15 @@ fn the_client_pair_does_not_follow_a_server_that_has_taken_its_last_chance() {
 }
 
 #[test]
+fn a_unit_that_returns_just_before_its_certificates_expire_gets_new_ones_from_the_leader() {
+    use Op::*;
+    let start = Start { kind: Kind::Internal, version: "3.4.23", seed: 1531, ..self_signed("own") };
+    let before = [Pass(33), Pass(28), Relate, Rename, RemoveUnit(1), SwitchOff(2, 58)];
+    let after = [AddUnit, AwaitRenewal, SwitchOff(3, 72), Pack(3), Rename, Pass(45)];
+    assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
+}
+
+#[test]
 fn certificates_look_after_themselves() {
     let cases = (starts(), prop::collection::vec(ops(), 0..40));
     explore(Effort { cases: 5, max_shrink_iters: 60 }, cases, |(start, ops)| {
