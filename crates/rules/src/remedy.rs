@@ -83,6 +83,9 @@ pub enum Remedy {
     Compact(String),
     #[display("juju run {} pause force=true", joined(_0, " "))]
     ForcePause(Vec<UnitName>),
+    /// A departing unit cannot publish a failed startup check, so only its own status shows one.
+    #[display("if the status of {} shows a data inconsistency, {then}", joined(units, " and of "))]
+    IfInconsistent { units: Vec<UnitName>, then: Advice },
     /// Only the operator can find out whether these units' machines will return. `they_are` names them, with its verb.
     #[display("if {they_are} lost for good, {then}")]
     IfLost { units: Vec<String>, they_are: String, then: Advice },

@@ -52,16 +52,13 @@ pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
         return None;
     }
     let voters = advice::voter_count(w, refused.len() + running.len() + absent.len());
-    // A departing unit cannot publish why its server has stopped.
-    let departing = absent.iter().filter(|unit| advice::has_stopped_to_leave(w, unit));
-    let is_majority_refused = refused.len() + departing.count() >= quorum(voters);
     let diverged = w.etcd.divergence.as_ref().map(|it| divergence::odd_units(w, it)).unwrap_or_default();
     let mut obstacles = running.clone();
     obstacles.retain(|unit| diverged.contains(&unit.to_string()));
     if !obstacles.is_empty() {
         return advise_pause(obstacles);
     }
-    if is_majority_refused {
+    if refused.len() >= quorum(voters) {
         return advise_pause(running);
     }
     let missing = absent.iter().map(|unit| match w.contact(&unit.member_name()) {
@@ -71,7 +68,17 @@ pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
         _ => advice::about_living(w, unit),
     });
     let steps = Advice::list(missing.chain([Remedy::ChooseSurvivor.into()]));
-    Some(advise!("the members' data differs: {}", steps))
+    let mut departing = absent;
+    departing.retain(|unit| advice::has_stopped_to_leave(w, unit));
+    if refused.len() + departing.len() < quorum(voters) {
+        return Some(advise!("the members' data differs: {}", steps));
+    }
+    if running.is_empty() {
+        return None;
+    }
+    // A pause restores the quorum only if the startup check is also what has stopped the departing members.
+    let pause = Remedy::IfInconsistent { units: departing, then: Remedy::ForcePause(running).into() };
+    Some(advise!("the members' data differs: {}; otherwise {}", pause, steps))
 }
 
 /// One command pauses all of them. If they were paused one at a time, the first one's status would advise resuming it.

@@ -321,3 +321,25 @@ fn a_departing_member_can_be_paused_for_others_that_cannot_publish_their_failed_
     let rebooted = [Reboot(1), Reboot(0), RemoveUnit(2), Settle, Compare(0)];
     assert_eq!(play(3, &[&removed[..], &rebooted].concat()), Ok(()));
 }
+
+#[test]
+fn the_quorum_returns_whatever_has_stopped_a_departing_member_while_the_other_two_disagree() {
+    use Op::*;
+    let causes: [&[Op]; 4] = [
+        // The startup check fails on this member too.
+        &[],
+        // The action is killed before it has published the pause.
+        &[Ask(2, Pausing::Mark { is_forced: true }), Advance(2), Advance(2)],
+        &[FillDisk(2)],
+        &[Damage(2, Share::One, self::Damage::Log)],
+    ];
+    let mut failures = Vec::new();
+    for cause in causes {
+        for rebooted in [0, 1] {
+            let removed = [Reboot(2), RemoveUnit(2), Reboot(rebooted), Settle, Compare(0)];
+            let ops = [&[Diverge(0, Difference::ChangedValue)], cause, &removed].concat();
+            failures.extend(play(3, &ops).err().map(|fault| format!("{ops:?}: {fault}")));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}

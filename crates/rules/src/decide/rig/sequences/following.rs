@@ -58,13 +58,19 @@ fn is_costly(remedy: &Remedy) -> bool {
     )
 }
 
-/// The advice that the table of `juju status` shows in full, or that `health` prints if the table says to run it.
-fn readable_advice(reason: &Reason) -> Vec<&Advice> {
+/// What the table of `juju status` shows, or what `health` prints if the table says to run it.
+fn readable_text(reason: &Reason) -> String {
     let status = reason.status();
-    let mut text = status.in_table();
+    let text = status.in_table();
     if text.contains("run the health action") {
-        text = Status::full_message(&status.shown()).to_owned();
+        return Status::full_message(&status.shown()).to_owned();
     }
+    text
+}
+
+/// The advice that the operator can read in full.
+fn readable_advice(reason: &Reason) -> Vec<&Advice> {
+    let text = readable_text(reason);
     let mut all = reason.advice();
     all.retain(|advice| advice.remedies().iter().all(|remedy| text.contains(&remedy.to_string())));
     all
@@ -132,6 +138,9 @@ impl Model {
                 units.iter().any(|unit| self.start_machine(*unit) || self.open_firewall(*unit))
                     || (units.iter().all(|unit| self.units[unit].is_lost) && self.follow_any(on, then, stake))
             }
+            Remedy::IfInconsistent { units, then } => {
+                units.iter().all(|unit| self.shows_inconsistency(unit)) && self.follow_any(on, then, stake)
+            }
             Remedy::GivingUp { units, then } => {
                 let own = self.usable_disk(on).map(|disk| disk.line);
                 let mut theirs = units.iter().filter_map(|unit| self.usable_disk(unit.number()));
@@ -174,6 +183,11 @@ impl Model {
 
     fn named(&self, unit: &str) -> Option<Machine> {
         Some(unit.parse::<UnitName>().ok()?.number()).filter(|number| self.units.contains_key(number))
+    }
+
+    fn shows_inconsistency(&self, unit: &UnitName) -> bool {
+        let reason = self.units.get(&unit.number()).and_then(|unit| unit.told.as_ref());
+        reason.is_some_and(|reason| readable_text(reason).contains("found data inconsistency"))
     }
 
     fn start_machine(&mut self, number: Machine) -> bool {
