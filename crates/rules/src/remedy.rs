@@ -83,9 +83,13 @@ pub enum Remedy {
     Compact(String),
     #[display("juju run {} pause force=true", joined(_0, " "))]
     ForcePause(Vec<UnitName>),
-    /// A departing unit cannot publish a failed startup check, so only its own status shows one.
-    #[display("if the status of {} shows a data inconsistency, {then}", joined(units, " and of "))]
-    IfInconsistent { units: Vec<UnitName>, then: Advice },
+    /// A departing unit cannot publish a failed startup check, and its failed hook hides its status.
+    #[display(
+        "if juju run {} health shows that a data inconsistency keeps {} from starting, {then}",
+        joined(units, " "),
+        some_of(units, *needed)
+    )]
+    IfInconsistent { units: Vec<UnitName>, needed: usize, then: Advice },
     /// Only the operator can find out whether these units' machines will return. `they_are` names them, with its verb.
     #[display("if {they_are} lost for good, {then}")]
     IfLost { units: Vec<String>, they_are: String, then: Advice },
@@ -118,6 +122,10 @@ pub(crate) fn joined(items: impl IntoIterator<Item = impl Display>, separator: &
 
 fn ports(numbers: &[u16]) -> String {
     format!("{} {}", if numbers.len() == 1 { "port" } else { "ports" }, joined(numbers, " and "))
+}
+
+fn some_of(units: &[UnitName], count: usize) -> String {
+    if count == units.len() { joined(units, " and ") } else { format!("at least {count} of them") }
 }
 
 fn given_up(units: &BTreeSet<UnitName>) -> String {

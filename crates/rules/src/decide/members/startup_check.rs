@@ -70,14 +70,16 @@ pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
     let steps = Advice::list(missing.chain([Remedy::ChooseSurvivor.into()]));
     let mut departing = absent;
     departing.retain(|unit| advice::has_stopped_to_leave(w, unit));
-    if refused.len() + departing.len() < quorum(voters) {
+    departing.sort();
+    let needed = quorum(voters) - refused.len();
+    if departing.len() < needed {
         return Some(advise!("the members' data differs: {}", steps));
     }
     if running.is_empty() {
         return None;
     }
     // A pause restores the quorum only if the startup check is also what has stopped the departing members.
-    let pause = Remedy::IfInconsistent { units: departing, then: Remedy::ForcePause(running).into() };
+    let pause = Remedy::IfInconsistent { units: departing, needed, then: Remedy::ForcePause(running).into() };
     Some(advise!("the members' data differs: {}; otherwise {}", pause, steps))
 }
 

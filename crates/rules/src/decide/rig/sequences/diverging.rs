@@ -343,3 +343,19 @@ fn the_quorum_returns_whatever_has_stopped_a_departing_member_while_the_other_tw
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
+
+#[test]
+fn one_of_two_departing_members_can_complete_the_quorum() {
+    use Op::*;
+    let mut model = super::deployed(5);
+    let faults = [Diverge(0, Difference::ChangedValue), Damage(4, Share::One, self::Damage::Log)];
+    let removed = [RemoveUnit(3), RemoveUnit(4), Hook(1), Hook(2), Hook(1)];
+    for op in [&faults[..], &[1, 2, 3, 4].map(Reboot), &removed].concat() {
+        super::happen(&mut model, op);
+    }
+    let status = super::told(&model.units[&1]);
+    let advice = "if juju run etcd/3 etcd/4 health shows that a data inconsistency keeps at least 1 of them from \
+        starting, juju run etcd/0 pause force=true";
+    assert!(status.contains(advice), "{status}");
+    assert_eq!(super::play_on(model, &[Settle, Compare(0)]), Ok(()));
+}

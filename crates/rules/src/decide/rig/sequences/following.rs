@@ -58,19 +58,13 @@ fn is_costly(remedy: &Remedy) -> bool {
     )
 }
 
-/// What the table of `juju status` shows, or what `health` prints if the table says to run it.
-fn readable_text(reason: &Reason) -> String {
-    let status = reason.status();
-    let text = status.in_table();
-    if text.contains("run the health action") {
-        return Status::full_message(&status.shown()).to_owned();
-    }
-    text
-}
-
-/// The advice that the operator can read in full.
+/// The advice that the table of `juju status` shows in full, or that `health` prints if the table says to run it.
 fn readable_advice(reason: &Reason) -> Vec<&Advice> {
-    let text = readable_text(reason);
+    let status = reason.status();
+    let mut text = status.in_table();
+    if text.contains("run the health action") {
+        text = Status::full_message(&status.shown()).to_owned();
+    }
     let mut all = reason.advice();
     all.retain(|advice| advice.remedies().iter().all(|remedy| text.contains(&remedy.to_string())));
     all
@@ -138,8 +132,9 @@ impl Model {
                 units.iter().any(|unit| self.start_machine(*unit) || self.open_firewall(*unit))
                     || (units.iter().all(|unit| self.units[unit].is_lost) && self.follow_any(on, then, stake))
             }
-            Remedy::IfInconsistent { units, then } => {
-                units.iter().all(|unit| self.shows_inconsistency(unit)) && self.follow_any(on, then, stake)
+            Remedy::IfInconsistent { units, needed, then } => {
+                let inconsistent = units.iter().filter(|unit| self.health_shows_inconsistency(unit)).count();
+                inconsistent >= *needed && self.follow_any(on, then, stake)
             }
             Remedy::GivingUp { units, then } => {
                 let own = self.usable_disk(on).map(|disk| disk.line);
@@ -185,9 +180,11 @@ impl Model {
         Some(unit.parse::<UnitName>().ok()?.number()).filter(|number| self.units.contains_key(number))
     }
 
-    fn shows_inconsistency(&self, unit: &UnitName) -> bool {
-        let reason = self.units.get(&unit.number()).and_then(|unit| unit.told.as_ref());
-        reason.is_some_and(|reason| readable_text(reason).contains("found data inconsistency"))
+    /// The `health` action prints the unit's full status, even after a failed hook.
+    fn health_shows_inconsistency(&self, unit: &UnitName) -> bool {
+        let unit = self.units.get(&unit.number()).filter(|unit| unit.is_up());
+        let status = unit.and_then(|unit| unit.told.as_ref()).map(Reason::to_string);
+        status.is_some_and(|text| text.contains("etcd does not start: found data inconsistency"))
     }
 
     fn start_machine(&mut self, number: Machine) -> bool {
