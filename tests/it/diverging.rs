@@ -48,7 +48,7 @@ pub fn a_member_with_other_data_is_named_and_replaced(model: &Model) {
 mod long {
     use super::*;
     use crate::sim::{Blocked, Kind, RESTART_MS, Writer};
-    use crate::{OLD, PRESENT};
+    use crate::{NEXT, OLD, PRESENT};
 
     fn cluster(kind: Kind, units: u32) -> Model {
         let model = crate::backups::cluster(kind, units, &[]);
@@ -116,6 +116,28 @@ mod long {
             assert_eq!(model.get(&unit, "/account"), "sum-1111");
             assert_eq!(model.get(&unit, "/meanwhile"), "written");
         }
+    }
+
+    #[test]
+    fn the_advised_pause_lets_a_departing_member_restore_the_quorum() {
+        // Before etcd 3.6, the startup check compares nothing until the member has a raft snapshot.
+        let model = cluster(NEXT, 3);
+        model.run(&["model-config", "automatically-retry-hooks=false"]);
+        falsify(&model, "etcd/0");
+        for unit in ["etcd/1", "etcd/2"] {
+            model.shell(unit, "systemctl stop snap.etcd.etcd");
+        }
+        model.run(&["remove-unit", "etcd/2", "--no-prompt"]);
+        model.wait(&["etcd/2", "--status", "error"]);
+        let advice = "if juju run etcd/2 health shows that a data inconsistency keeps etcd/2 from starting, \
+            juju run etcd/0 pause force=true";
+        model.check("etcd/1").wait_for("etcd/1", Blocked, advice);
+        let health = model.action("etcd/2", &["health"]).0.to_string();
+        assert!(health.contains("found data inconsistency"), "{health}");
+
+        model.run_action("etcd/0", &["pause", "force=true"]);
+        wait_until("a quorum", || model.etcdctl("etcd/1", "put /after pause || true").contains("OK"));
+        assert_eq!(model.get("etcd/1", "/account"), "sum-1111");
     }
 
     #[test]
