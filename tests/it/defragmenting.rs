@@ -130,6 +130,8 @@ mod long {
         model.run_action(UNIT, &RESTART);
         model.shell(UNIT, &format!("test ! -e {DATA}/defrag.new"));
 
+        // The disk is in memory. At its full size, two of these tests at once would exhaust the host's memory.
+        model.run(&["lab", "fill-disk", UNIT, "--free", "1000000"]);
         // The filler is in the scratch directory, so the disk is full only until the charm gives up.
         let fill_disk = format!(
             "fallocate -l $(($(stat -f -c '%a * %S' {DATA}/) - {LIVE_MIB} * 1024 * 1024 / 4)) {DATA}/defrag.new/filler"
