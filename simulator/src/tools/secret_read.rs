@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::agent::context::{SecretChange, is_application_owned};
+use crate::agent::context::{SecretChange, apply_secret_changes, is_application_owned};
 use crate::model::{Secret, SecretRevision};
 use crate::status::format_rfc3339;
 use crate::yaml;
@@ -64,10 +64,22 @@ pub(super) fn get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
     let known_label = consumer.map(|consumer| consumer.label.clone()).unwrap_or_default();
     let own_label = id.as_ref().and(label).unwrap_or(known_label.clone());
     if !peek && (pinned != Some(revision) || own_label != known_label) {
-        call.context.secrets.push(SecretChange::Pin { id: secret.id.clone(), revision, label: own_label });
+        track(call, &secret.id, revision, own_label);
     }
     let missing = || not_found(&format!("{}/{revision}", secret.id));
     print(secret.revisions.get(&revision).ok_or_else(missing)?, key.as_deref())
+}
+
+/// Juju tracks a revision from the moment of the read, even if the hook then fails. Only an owner's read of its own
+/// pending change waits for the end of the hook.
+fn track(call: &mut Call<'_>, id: &str, revision: u64, label: String) {
+    let pin = SecretChange::Pin { id: id.to_owned(), revision, label };
+    let mut pending = call.context.secrets.iter();
+    if pending.any(|change| matches!(change, SecretChange::Put(secret) if secret.id == id)) {
+        call.context.secrets.push(pin);
+        return;
+    }
+    call.store.update(|model| apply_secret_changes(&mut model.secrets, &[pin], &call.context.unit));
 }
 
 fn print(revision: &SecretRevision, key: Option<&str>) -> Result<Answer, ToolError> {

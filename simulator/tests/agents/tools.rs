@@ -126,10 +126,10 @@ fn secrets_can_be_granted_updated_and_rotated() {
         lab.exec("reader/0", &format!("secret-get {id} key; secret-get {id} key --peek")),
         "old\nnew\n"
     );
-    assert_eq!(
-        lab.exec("reader/0", &format!("secret-get {id} key --refresh; secret-get {id} key")),
-        "new\nnew\n"
-    );
+    // A refresh takes effect at once, so a failure of the same run does not undo it.
+    let refreshed = lab.exec("reader/0", &format!("secret-get {id} key --refresh; exit 1"));
+    assert!(refreshed.starts_with("new\n"), "{refreshed}");
+    assert_eq!(lab.exec("reader/0", &format!("secret-get {id} key")), "new\n");
     lab.settle();
     assert_eq!(lab.hooks("web/0"), ["secret-remove"]);
     lab.must(&["lab", "advance-clock", "3601"]);
