@@ -132,7 +132,7 @@ test-rest: machines needs-test-rest sim ## run the part of make test-all that ma
 	@scripts/as-root $(JUJU_SIM) image
 	@scripts/lint-python
 	@ETCD_TRACKS='3.4 3.6 3.7' scripts/test
-	@JUJU= IMITATE=4.0 scripts/integration -q -m quick
+	@JUJU= IMITATE=4.0 scripts/integration -q
 
 integration: needs-integration sim ## run the integration tests on juju-sim as Juju 3.6 and 4.0 (JUJU=juju uses a real controller)
 	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)

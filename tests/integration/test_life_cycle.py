@@ -85,14 +85,17 @@ def wait_healthy(juju, members, also=lambda _: True):
         expected = f"Healthy with {members} known peer"
         return len(messages) == members and all(message.startswith(expected) for message in messages)
 
-    return wait(juju, lambda status: jubilant.all_active(status) and is_healthy(status) and also(status))
+    def are_active(status):
+        # The applications on the other endpoints may keep waiting, or never set a status.
+        return jubilant.all_active(status, *(status.apps.keys() & {"etcd", "consumer"}))
+
+    return wait(juju, lambda status: are_active(status) and is_healthy(status) and also(status))
 
 
 def leader(juju):
     return next(name for name, unit in juju.status().apps["etcd"].units.items() if unit.leader)
 
 
-@pytest.mark.quick
 def test_one_unit_serves_with_its_own_authority(juju):
     juju.deploy(CHARM, "etcd", base=BASE, config={"certificate_authority": "internal", "channel": "3.4/stable"})
     etcd = wait_healthy(juju, 1).apps["etcd"]
@@ -101,7 +104,6 @@ def test_one_unit_serves_with_its_own_authority(juju):
     assert juju.run("etcd/leader", "health").results
 
 
-@pytest.mark.quick
 def test_a_related_client_writes(juju, client):
     juju.deploy(pathlib.Path(os.environ["TEST_CHARMS"], "consumer.charm"), base=BASE)
     juju.integrate("consumer:db", "etcd:db")

@@ -10,7 +10,6 @@ import zipfile
 import jubilant
 import pytest
 
-pytestmark = pytest.mark.quick
 RECORDER = pathlib.Path(__file__).parent.parent / "charms/recorder"
 
 
