@@ -6,6 +6,7 @@ mod azure;
 mod directory;
 mod download;
 mod lists;
+mod problem;
 mod retries;
 pub(crate) mod route;
 mod s3;
@@ -29,6 +30,7 @@ use object_store::path::{Path, PathPart};
 use object_store::{ListResult, ObjectStore};
 use tokio::time::Instant;
 
+pub(crate) use self::problem::problem_of;
 pub use self::retries::Retries;
 use self::route::Route;
 use self::tail::KnownTail;
@@ -61,6 +63,10 @@ pub(super) struct Missing;
 #[derive(Debug, thiserror::Error)]
 #[error("no response within {} s", _0.as_secs())]
 struct TimedOut(Duration);
+
+#[derive(Debug, thiserror::Error)]
+#[error("the directory {} does not exist: create or mount it", _0.display())]
+struct NoDirectory(PathBuf);
 
 /// A call that has failed for another reason than a [`Missing`] object. Its text fits into a status.
 #[derive(Debug, Default, thiserror::Error)]
@@ -171,11 +177,7 @@ impl Store {
         let directory = directory.clone();
         // A share that has gone away blocks the thread.
         let done = tokio::task::spawn_blocking(move || {
-            ensure!(
-                directory.is_dir(),
-                "the directory {} does not exist: create or mount it",
-                directory.display()
-            );
+            ensure!(directory.is_dir(), NoDirectory(directory));
             work(directory)
         });
         tokio::time::timeout(self.retries.timeout(), done)

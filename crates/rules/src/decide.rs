@@ -21,6 +21,7 @@ pub mod rig;
 mod rotation;
 pub mod server;
 pub mod steady;
+mod symptoms;
 #[cfg(test)]
 mod tests;
 pub mod versions;

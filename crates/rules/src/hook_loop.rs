@@ -7,7 +7,7 @@ use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use crate::decide::{Next, Waiting};
-use crate::reason::{Reason, StepReason};
+use crate::reason::{Reason, Short, StepReason};
 use crate::step::{Step, StepError, StepKind};
 use crate::world::{Attempts, Service, World};
 
@@ -108,7 +108,9 @@ impl HookLoop {
             Next::Wait(waiting) => {
                 let timeout = Duration::from_millis(waiting.patience_ms());
                 let awaited = Awaited::Reason(discriminant(&waiting));
-                let sleep = self.wait_for(awaited, &waiting.to_string(), timeout, now);
+                let pending =
+                    StepReason::Pending { what: waiting.to_string(), summary: waiting.reason().short() };
+                let sleep = self.wait_for(awaited, pending, timeout, now);
                 Ok(sleep.map_or_else(|| Directive::Finish(waiting.reason()), Directive::Sleep))
             }
             Next::Do(step) => self.admit(step, w, now),
@@ -130,8 +132,9 @@ impl HookLoop {
     }
 
     fn await_effect(&mut self, step: Step, w: &World, now: Duration) -> Directive {
-        let reason = format!("{step}: waiting for this to take effect");
-        if let Some(sleep) = self.wait_for(Awaited::Effect, &reason, EFFECT_MAX, now) {
+        let what = format!("{step}: waiting for this to take effect");
+        let pending = StepReason::Pending { what, summary: Short::new("Waiting for a step to take effect") };
+        if let Some(sleep) = self.wait_for(Awaited::Effect, pending, EFFECT_MAX, now) {
             return Directive::Sleep(sleep);
         }
         let why = match (&step, &w.host.server.service) {
@@ -183,7 +186,9 @@ impl HookLoop {
     }
 
     fn retry(&mut self, step: &Step, why: String, now: Duration) -> Option<Sleep> {
-        let sleep = self.wait_for(Awaited::Step(step.kind()), &why, REFUSED_MAX, now);
+        let summary = Short::new(format!("{step}: not possible yet")).or("A step is not possible yet");
+        let pending = StepReason::Pending { what: why.clone(), summary: summary.then("retrying") };
+        let sleep = self.wait_for(Awaited::Step(step.kind()), pending, REFUSED_MAX, now);
         if sleep.is_none() {
             self.abandon(step, why);
         }
@@ -204,7 +209,7 @@ impl HookLoop {
     fn wait_for(
         &mut self,
         awaited: Awaited,
-        reason: &str,
+        reason: StepReason,
         timeout: Duration,
         now: Duration,
     ) -> Option<Sleep> {
@@ -221,7 +226,7 @@ impl HookLoop {
         self.has_set_status |= sets_status;
         Some(Sleep {
             duration: (elapsed / 4).clamp(SLEEP_MIN, SLEEP_MAX),
-            status: sets_status.then(|| StepReason::Pending { what: reason.to_owned() }.into()),
+            status: sets_status.then(|| reason.into()),
         })
     }
 }

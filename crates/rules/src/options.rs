@@ -19,7 +19,9 @@ pub mod typed;
 pub use access::{ALL, Access, OWN_KEYS, overlap};
 pub use backups::{Backups, KeyPlace, PRIVATE_KEY, recipient};
 pub use calendar::Calendar;
+use error::Fault;
 pub use error::OptionError;
+pub(crate) use error::short_form;
 use etcd_charm_ports::etcd::tuning::{METRICS_URLS, TLS_MAX_VERSION, Tuning};
 use etcd_charm_ports::etcd::{self, Channel, Compaction};
 pub use nagios::Nagios;
@@ -144,7 +146,11 @@ impl Reader<'_> {
         let port = self.port("port", 2379);
         let management_port = self.port("management_port", 2380);
         if port == management_port {
-            self.refuse("management_port", format!("{port} is also the client port; the two must differ"));
+            self.conflict(
+                "management_port",
+                "port",
+                format!("{port} is also the client port; the two must differ"),
+            );
         }
         let bind_with_insecure_http =
             self.insecure_http(&[("port", port), ("management_port", management_port)]);
@@ -195,7 +201,17 @@ impl Reader<'_> {
     }
 
     fn refuse(&mut self, option: &'static str, problem: impl ToString) {
-        self.errors.push(OptionError { option, problem: problem.to_string() });
+        let fault = Fault::Invalid(self.text(option));
+        self.errors.push(OptionError { option, problem: problem.to_string(), fault });
+    }
+
+    /// Rejects a value that would be valid with another value of the `other` option.
+    fn conflict(&mut self, option: &'static str, other: &'static str, problem: impl ToString) {
+        self.errors.push(OptionError {
+            option,
+            problem: problem.to_string(),
+            fault: Fault::ConflictsWith(other),
+        });
     }
 
     /// The value, or `otherwise` if it is invalid, so that the other options can still be checked.
@@ -234,7 +250,7 @@ impl Reader<'_> {
         };
         let found = words.iter().find(|(word, _)| meant.is_empty() || meant == *word);
         let accepted = || words.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ");
-        let read = found.ok_or_else(|| format!("{text:?}; accepted: {}", accepted()));
+        let read = found.ok_or_else(|| format!("{text:?} is invalid; accepted: {}", accepted()));
         self.checked(option, read, &words[0]).1
     }
 
@@ -262,13 +278,13 @@ impl Reader<'_> {
     }
 
     /// Plain HTTP has its own port, which no other option may use.
-    fn insecure_http(&mut self, ports: &[(&str, u16)]) -> bool {
+    fn insecure_http(&mut self, ports: &[(&'static str, u16)]) -> bool {
         const OPTION: &str = "bind_with_insecure_http";
         let wanted = self.boolean(OPTION, false);
         if let Some((other, _)) = ports.iter().find(|(_, port)| wanted && *port == INSECURE_PORT) {
             let problem =
                 format!("it uses {INSECURE_PORT}, which is also {other}; set {other} to another port");
-            self.refuse(OPTION, problem);
+            self.conflict(OPTION, other, problem);
         }
         wanted
     }
@@ -280,15 +296,15 @@ impl Reader<'_> {
         let election = self.integer("election_timeout", 1000);
         let least = heartbeat.saturating_mul(5);
         if heartbeat < 1 {
-            self.refuse("heartbeat_interval", format!("{heartbeat} ms; accepted: 1 or more"));
+            self.refuse("heartbeat_interval", format!("{heartbeat} ms is invalid; accepted: 1 or more"));
         } else if election < least {
             let problem = format!(
                 "{election} ms is less than five heartbeat intervals of {heartbeat} ms; accepted: {least} to \
                  50000"
             );
-            self.refuse("election_timeout", problem);
+            self.conflict("election_timeout", "heartbeat_interval", problem);
         } else if election > 50_000 {
-            self.refuse("election_timeout", format!("{election} ms; accepted: up to 50000"));
+            self.refuse("election_timeout", format!("{election} ms is invalid; accepted: up to 50000"));
         }
         (heartbeat.unsigned_abs(), election.unsigned_abs())
     }
@@ -321,7 +337,7 @@ impl Reader<'_> {
     ) -> Option<Calendar> {
         let calendar = self.window("upgrade_window")?;
         if *channel == WantedChannel::Auto && release.is_none() {
-            self.refuse("upgrade_window", "it needs a channel, such as channel=3.5/stable");
+            self.conflict("upgrade_window", "channel", "it needs a channel, such as channel=3.5/stable");
         }
         Some(calendar)
     }
@@ -347,11 +363,12 @@ impl Reader<'_> {
         if by_role && is_own == Some(false) {
             let problem = "with client_authority=relation, anyone who can get a certificate could act as any \
                 user; reset client_authority";
-            self.refuse("client_access", problem);
+            self.conflict("client_access", "client_authority", problem);
         }
         if is_full && !prefixes.is_empty() {
-            self.refuse(
+            self.conflict(
                 "client_prefixes",
+                "client_access",
                 "it has no effect without client_access=by_role; set client_access=by_role too, or reset \
                  this option",
             );
@@ -366,7 +383,11 @@ impl Reader<'_> {
         Backups {
             directory: self.parsed("backup_directory", backups::directory),
             schedule: self.parsed("backup_schedule", backups::schedule),
-            keep: self.checked("backup_keep", count.ok_or(format!("{keep}; accepted: 1 to 5000")), 0),
+            keep: self.checked(
+                "backup_keep",
+                count.ok_or(format!("{keep} is invalid; accepted: 1 to 5000")),
+                0,
+            ),
             tiers: self.parsed("backup_retention", Tiers::parse),
             log_window_s: self.parsed("backup_log_window", backups::window),
             recipients: if wants_plain {
@@ -386,7 +407,10 @@ impl Reader<'_> {
         }
         let count = typed::whole_number(&text).map(i64::unsigned_abs).filter(|count| *count > 0);
         if count.is_none() {
-            self.refuse("snapshot_count", format!("{text:?}; accepted: auto, or a whole number above 0"));
+            self.refuse(
+                "snapshot_count",
+                format!("{text:?} is invalid; accepted: auto, or a whole number above 0"),
+            );
         }
         count
     }
@@ -402,7 +426,11 @@ impl Reader<'_> {
         }
         if version.as_deref() == Some("TLS1.3") {
             // etcd refuses to start with both.
-            self.refuse("tls_min_version", "TLS1.3 cannot be combined with tls_cipher_suites");
+            self.conflict(
+                "tls_min_version",
+                "tls_cipher_suites",
+                "TLS1.3 cannot be combined with tls_cipher_suites",
+            );
         }
         (self.checked("tls_cipher_suites", etcd::check_cipher_suites(&wanted), Vec::new()), version)
     }
@@ -416,7 +444,7 @@ impl Reader<'_> {
             _ => typed::duration(&text).map(|time| time.as_secs()).filter(|seconds| *seconds <= 30 * 86_400),
         };
         let accepted = "accepted: 0, or a duration with a unit, such as 90s, 10m or 2h, up to 30d";
-        self.checked("ca_change_delay", seconds.ok_or_else(|| format!("{text:?}; {accepted}")), 0)
+        self.checked("ca_change_delay", seconds.ok_or_else(|| format!("{text:?} is invalid; {accepted}")), 0)
     }
 
     /// Also as OpenSSL (`TLSv1.2`, `tls1_2`) and Kubernetes (`VersionTLS12`) write it.
@@ -428,7 +456,7 @@ impl Reader<'_> {
             _ if text.is_empty() => Ok(None),
             "12" => Ok(Some("TLS1.2".to_owned())),
             "13" => Ok(Some("TLS1.3".to_owned())),
-            _ => Err(format!("{text:?}; accepted: TLS1.2, TLS1.3 or empty")),
+            _ => Err(format!("{text:?} is invalid; accepted: TLS1.2, TLS1.3 or empty")),
         };
         self.checked("tls_min_version", read, None)
     }
@@ -436,7 +464,7 @@ impl Reader<'_> {
     fn quota(&mut self) -> i64 {
         let bytes = self.integer("quota_backend_bytes", 0);
         if bytes < 0 {
-            let problem = format!("{bytes}; accepted: 0 (etcd's default) or a size in bytes");
+            let problem = format!("{bytes} is invalid; accepted: 0 (etcd's default) or a size in bytes");
             self.refuse("quota_backend_bytes", problem);
         } else if bytes > QUOTA_BYTES_MAX {
             let problem = format!(
@@ -454,21 +482,26 @@ impl Reader<'_> {
     }
 
     /// `ports`: those that other options have taken.
-    fn etcd_settings(&mut self, ports: &[(&str, u16)], tls_min_version: Option<&str>) -> Tuning {
+    fn etcd_settings(&mut self, ports: &[(&'static str, u16)], tls_min_version: Option<&str>) -> Tuning {
         const OPTION: &str = "etcd_settings";
         let settings = self.parsed(OPTION, etcd_settings::read);
         let urls = etcd_settings::metrics_urls(&settings);
         for (other, port) in ports {
             if urls.iter().any(|url| etcd::port_of(url) == Some(*port)) {
-                self.refuse(
+                self.conflict(
                     OPTION,
+                    other,
                     format!("{METRICS_URLS} uses {port}, which is also {other}; choose another port"),
                 );
             }
         }
         let tls_max_version = settings.get(TLS_MAX_VERSION).and_then(|version| version.as_str());
         if tls_max_version.is_some() && tls_max_version < tls_min_version {
-            self.refuse(OPTION, format!("{TLS_MAX_VERSION} is below tls_min_version; remove one of them"));
+            self.conflict(
+                OPTION,
+                "tls_min_version",
+                format!("{TLS_MAX_VERSION} is below tls_min_version; remove one of them"),
+            );
         }
         settings
     }

@@ -4,6 +4,7 @@
 //! generated from them.
 
 mod access;
+mod backup_problem;
 mod backups;
 mod certificates;
 mod data;
@@ -24,6 +25,7 @@ mod warnings;
 use std::fmt;
 
 pub use access::AccessTrouble;
+pub use backup_problem::BackupProblem;
 pub use backups::BackupTrouble;
 pub use certificates::CertificateReason;
 pub use data::DataReason;
@@ -35,6 +37,7 @@ pub use pauses::PauseReason;
 pub use phrases::{AGAIN, KnownPeers};
 pub use start::StartReason;
 pub use steps::StepReason;
+pub use summary::Short;
 pub use versions::{Obstacle, VersionReason};
 pub use warnings::Warning;
 
@@ -63,6 +66,15 @@ macro_rules! topics {
                     Reason::Healthy { .. } => StatusKind::Active,
                     Reason::Both(..) => StatusKind::Blocked,
                     $(Reason::$topic(reason) => reason.kind(),)+
+                }
+            }
+
+            /// The short form of the most urgent problem, without any warnings.
+            pub(crate) fn short(&self) -> Short {
+                match self {
+                    Reason::Healthy { voters, .. } => Short::new(format!("Healthy with {}", KnownPeers(*voters))),
+                    Reason::Both(first, _) => first.short(),
+                    $(Reason::$topic(reason) => reason.short(),)+
                 }
             }
 

@@ -6,7 +6,7 @@ use std::fmt::Display;
 
 use etcd_charm_ports::juju::UnitName;
 
-use crate::reason::Reason;
+use crate::reason::{Reason, Short};
 
 /// One thing to do. A unit is a `String` where it may be a member that has none.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
@@ -22,6 +22,8 @@ pub enum Remedy {
     OpenPorts(Vec<u16>),
     #[display("check the units' certificates and clocks")]
     CheckCertificates,
+    #[display("check the disk and the network of {_0}")]
+    CheckSpeed(String),
     #[display("start its machine if it is off")]
     StartMachine(UnitName),
     #[display("juju run {_0} resume")]
@@ -145,6 +147,17 @@ impl Advice {
     /// The remedies, in the order of the text.
     pub fn remedies(&self) -> &[Remedy] {
         &self.remedies
+    }
+
+    /// The short form for unusable data with this advice. Only a recovery, which previews before it acts, and a
+    /// restore that is the last resort are named without their details.
+    pub(crate) fn short(&self, cause: &str) -> Short {
+        let short = Short::new(cause);
+        match self.remedies.first() {
+            Some(Remedy::Restore) => short.then("only a restore can help: run the health action"),
+            Some(Remedy::Recover(unit)) => short.then(format!("run recover-quorum on {unit}")),
+            _ => short,
+        }
     }
 
     /// These parts, each once, with semicolons between them.

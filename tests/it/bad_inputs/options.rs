@@ -7,18 +7,18 @@ pub const OPTIONS: &[Row] = &[
     (&["port=0"], "port: 0 is not a port; accepted: 1 to 65535"),
     (
         &["backup_directory=backups"],
-        "backup_directory: \"backups\"; accepted: empty, or an absolute path such as /srv/etcd-backups",
+        "backup_directory: \"backups\" is invalid; accepted: empty, or an absolute path such as /srv/etcd-backups",
     ),
     (
         &["backup_schedule=*:0/90", "backup_keep=0"],
-        "backup_schedule: \"*:0/90\"; accepted: a cron line, or times in systemd's calendar notation such as \
-         hourly or 0/6:00, in UTC; backup_keep: 0; accepted: 1 to 5000",
+        "backup_schedule: \"*:0/90\" is invalid; accepted: a cron line, or times in systemd's calendar notation such as \
+         hourly or 0/6:00, in UTC; backup_keep: 0 is invalid; accepted: 1 to 5000",
     ),
     (&["backup_retention=daily=14,daily=7"], "backup_retention: daily is given twice; keep one"),
     (
         &["backup_log_window=7", "backup_recipients=me"],
-        "backup_log_window: \"7\"; accepted: a duration of up to 60 days, such as 7d or 36h, or 0 to disable the change log; \
-         backup_recipients: \"me\"; accepted: age public keys (age1…), as printed by age-keygen",
+        "backup_log_window: \"7\" is invalid; accepted: a duration of up to 60 days, such as 7d or 36h, or 0 to disable the change log; \
+         backup_recipients: \"me\" is invalid; accepted: age public keys (age1…), as printed by age-keygen",
     ),
     (
         &["backup_identity=key"],
@@ -31,14 +31,17 @@ pub const OPTIONS: &[Row] = &[
         "bind_with_insecure_http: it uses 4001, which is also management_port; set management_port to another port",
     ),
     (&["management_port=-1"], "management_port: -1 is not a port; accepted: 1 to 65535"),
-    (&["heartbeat_interval=0"], "heartbeat_interval: 0 ms; accepted: 1 or more"),
+    (&["heartbeat_interval=0"], "heartbeat_interval: 0 ms is invalid; accepted: 1 or more"),
     (
         &["heartbeat_interval=300"],
         "election_timeout: 1000 ms is less than five heartbeat intervals of 300 ms; accepted: 1500 to 50000",
     ),
-    (&["election_timeout=60000"], "election_timeout: 60000 ms; accepted: up to 50000"),
-    (&["snapshot_count=many"], "snapshot_count: \"many\"; accepted: auto, or a whole number above 0"),
-    (&["snapshot_count=0"], "snapshot_count: \"0\"; accepted: auto, or a whole number above 0"),
+    (&["election_timeout=60000"], "election_timeout: 60000 ms is invalid; accepted: up to 50000"),
+    (
+        &["snapshot_count=many"],
+        "snapshot_count: \"many\" is invalid; accepted: auto, or a whole number above 0",
+    ),
+    (&["snapshot_count=0"], "snapshot_count: \"0\" is invalid; accepted: auto, or a whole number above 0"),
     (
         &["tls_cipher_suites=NULL"],
         "tls_cipher_suites: cannot use NULL: not a TLS 1.2 cipher suite that Go supports; \
@@ -49,7 +52,7 @@ pub const OPTIONS: &[Row] = &[
         "tls_cipher_suites: cannot serve HTTP/2 without TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256 or \
          TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256: add one of them",
     ),
-    (&["tls_min_version=SSL3"], "tls_min_version: \"SSL3\"; accepted: TLS1.2, TLS1.3 or empty"),
+    (&["tls_min_version=SSL3"], "tls_min_version: \"SSL3\" is invalid; accepted: TLS1.2, TLS1.3 or empty"),
     (
         &["tls_min_version=TLS1.3", "tls_cipher_suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"],
         "tls_min_version: TLS1.3 cannot be combined with tls_cipher_suites",
@@ -59,23 +62,29 @@ pub const OPTIONS: &[Row] = &[
         &["extra_sans=10.1.2.300"],
         "extra_sans: \"10.1.2.300\" is not an IP address: it needs four numbers from 0 to 255",
     ),
-    (&["certificate_authority=mine"], "certificate_authority: \"mine\"; accepted: relation, internal"),
+    (
+        &["certificate_authority=mine"],
+        "certificate_authority: \"mine\" is invalid; accepted: relation, internal",
+    ),
     (
         &["ca_change_delay=10"],
-        "ca_change_delay: \"10\"; accepted: 0, or a duration with a unit, such as 90s, 10m or 2h, up to 30d",
+        "ca_change_delay: \"10\" is invalid; accepted: 0, or a duration with a unit, such as 90s, 10m or 2h, up to 30d",
     ),
-    (&["quota_backend_bytes=-1"], "quota_backend_bytes: -1; accepted: 0 (etcd's default) or a size in bytes"),
+    (
+        &["quota_backend_bytes=-1"],
+        "quota_backend_bytes: -1 is invalid; accepted: 0 (etcd's default) or a size in bytes",
+    ),
     (
         &["auto_compaction_mode=daily"],
-        "auto_compaction_mode: \"daily\"; accepted: periodic, revision or empty",
+        "auto_compaction_mode: \"daily\" is invalid; accepted: periodic, revision or empty",
     ),
     (
         &["auto_compaction_mode=revision", "auto_compaction_retention=1h"],
-        "auto_compaction_retention: \"1h\"; accepted with mode revision: a whole number",
+        "auto_compaction_retention: \"1h\" is invalid; accepted with mode revision: a whole number",
     ),
     (
         &["auto_compaction_mode=periodic", "auto_compaction_retention=soon"],
-        "auto_compaction_retention: \"soon\"; accepted with mode periodic: a number of hours, or a duration such as 30m, 1h30m, 7d",
+        "auto_compaction_retention: \"soon\" is invalid; accepted with mode periodic: a number of hours, or a duration such as 30m, 1h30m, 7d",
     ),
     (
         &["auto_compaction_retention=10000"],
@@ -83,7 +92,7 @@ pub const OPTIONS: &[Row] = &[
     ),
     (
         &["snapd_refresh=weekly"],
-        "snapd_refresh: \"weekly\"; accepted: max, empty, or a snapd timer such as sun5,23:00-01:00",
+        "snapd_refresh: \"weekly\" is invalid; accepted: max, empty, or a snapd timer such as sun5,23:00-01:00",
     ),
     (
         &["snap_proxy=http://user:password@10.0.0.9:3128"],
@@ -101,7 +110,7 @@ pub const OPTIONS: &[Row] = &[
         &["etcd_settings=unsafe-no-fsync=true"],
         "etcd_settings: unsafe-no-fsync is not allowed, because a power failure would lose acknowledged writes: remove it",
     ),
-    (&["enable_v2=maybe"], "enable_v2: \"maybe\"; accepted: auto, true, false"),
+    (&["enable_v2=maybe"], "enable_v2: \"maybe\" is invalid; accepted: auto, true, false"),
     (
         &["bin-source=/srv/etcd.tar.gz"],
         "source-sum: required with bin-source; accepted: the file's SHA-256 (64 hexadecimal digits) or SHA-1 (40)",
@@ -112,7 +121,7 @@ pub const OPTIONS: &[Row] = &[
     ),
     (
         &["bin-source=/srv/etcd.tar.gz", "source-sum=abc"],
-        "source-sum: \"abc\"; accepted: the file's SHA-256 (64 hexadecimal digits) or SHA-1 (40)",
+        "source-sum: \"abc\" is invalid; accepted: the file's SHA-256 (64 hexadecimal digits) or SHA-1 (40)",
     ),
     (
         &["bin-source=etcd.tar.gz", "source-sum=abc"],
@@ -129,13 +138,13 @@ pub const OPTIONS: &[Row] = &[
     ),
     (
         &["upgrade_window=at night"],
-        "upgrade_window: \"at night\"; accepted: empty, a cron line, or times in systemd's calendar notation such as Sat 02:00, in UTC",
+        "upgrade_window: \"at night\" is invalid; accepted: empty, a cron line, or times in systemd's calendar notation such as Sat 02:00, in UTC",
     ),
     (
         &["defrag_window=0 24 * * 0"],
-        "defrag_window: \"0 24 * * 0\"; accepted: empty, a cron line, or times in systemd's calendar notation such as Sat 02:00, in UTC",
+        "defrag_window: \"0 24 * * 0\" is invalid; accepted: empty, a cron line, or times in systemd's calendar notation such as Sat 02:00, in UTC",
     ),
-    (&["client_authority=mine"], "client_authority: \"mine\"; accepted: auto, own, relation"),
+    (&["client_authority=mine"], "client_authority: \"mine\" is invalid; accepted: auto, own, relation"),
     (
         &["client_access=by_role", "client_authority=relation"],
         "client_access: with client_authority=relation, anyone who can get a certificate could act as any user; reset client_authority",
@@ -146,7 +155,7 @@ pub const OPTIONS: &[Row] = &[
     ),
     (
         &["client_prefixes=calico"],
-        "client_prefixes: \"calico\"; accepted: pairs such as calico=/calico/, one for each prefix",
+        "client_prefixes: \"calico\" is invalid; accepted: pairs such as calico=/calico/, one for each prefix",
     ),
     (&["channel=3.9/stable"], "channel 3.9/stable skips 3.6: set channel=3.6/stable first"),
     (
@@ -155,7 +164,7 @@ pub const OPTIONS: &[Row] = &[
     ),
     (
         &["port=0", "enable_v2=maybe"],
-        "port: 0 is not a port; accepted: 1 to 65535; enable_v2: \"maybe\"; accepted: auto, true, false",
+        "port: 0 is not a port; accepted: 1 to 65535; enable_v2: \"maybe\" is invalid; accepted: auto, true, false",
     ),
 ];
 

@@ -31,6 +31,7 @@ impl Coordinator {
             log: self.log_in_words(),
             last_drill: self.last_drill_in_words(no_key.is_none()),
             trouble: trouble.as_ref().map(Trouble::to_string),
+            problem: trouble.as_ref().map(|trouble| trouble.problem(failures)).unwrap_or_default(),
             is_critical: matches!(trouble, Some(Trouble::Critical(_))),
             may_pass: self.now() < self.member_absent_at + UNCONFIRMED_MAX,
             figures: self.figures(),

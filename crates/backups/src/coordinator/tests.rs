@@ -418,7 +418,7 @@ fn an_idle_cluster_is_not_behind_but_a_write_that_never_arrives_is_also_after_a_
     assert_eq!(after(45, &[]), (Some("the log is behind".into()), false, None));
     (90..300).step_by(45).for_each(|seconds| drop(after(seconds, &[])));
     assert_eq!(
-        after(301, &[Failure { duration: Duration::ZERO, why: "refused" }]),
+        after(301, &[Failure { duration: Duration::ZERO, why: "refused", problem: None }]),
         (Some("the log is far behind: refused".into()), true, None)
     );
 }
@@ -434,9 +434,10 @@ fn a_store_that_hangs_is_reported_within_a_minute() {
 #[test]
 fn a_failure_is_reported_once_it_lasts_and_the_gravest_trouble_first() {
     let trouble = |scene: &Scene, seconds| {
-        scene
-            .started(1000)
-            .trouble(&[Failure { duration: Duration::from_secs(seconds), why: "refused" }], None)
+        scene.started(1000).trouble(
+            &[Failure { duration: Duration::from_secs(seconds), why: "refused", problem: None }],
+            None,
+        )
     };
     let mut scene = scene(0);
     assert_eq!(

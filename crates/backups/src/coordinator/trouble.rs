@@ -2,9 +2,12 @@
 //!
 //! Invariant: trouble is critical only for something that was seen, never for what is merely unknown.
 
+mod summary;
+
 use std::time::Duration;
 
 use etcd_charm_ports::times::lasting;
+use etcd_charm_rules::reason::BackupProblem;
 use etcd_charm_rules::world::limits::{BACKUP_OVERDUE_S, LOG_FAR_BEHIND_S};
 
 use super::Coordinator;
@@ -28,6 +31,12 @@ pub(crate) struct Failure<'a> {
     pub duration: Duration,
     /// The task's last error.
     pub why: &'a str,
+    /// The kind of that error, if it is a known one.
+    pub problem: Option<BackupProblem>,
+}
+
+fn likeliest_cause<'a>(failures: &'a [Failure<'a>]) -> Option<&'a Failure<'a>> {
+    failures.iter().find(|failure| failure.duration >= FAILING_AFTER).or(failures.first())
 }
 
 /// What is wrong with the backups. Its `Display` is what the operator reads.
@@ -95,8 +104,7 @@ impl Coordinator {
     /// The gravest trouble, if there is any. Among the `failures`, the likeliest cause of the others comes first.
     /// `no_key` says why this unit has no key for a drill, if it has none.
     pub fn trouble(&self, failures: &[Failure<'_>], no_key: Option<&str>) -> Option<Trouble> {
-        let persistent = failures.iter().find(|failure| failure.duration >= FAILING_AFTER);
-        let failure = persistent.or(failures.first());
+        let failure = likeliest_cause(failures);
         match self.critical(failure) {
             Some(critical) => Some(Trouble::Critical(critical)),
             None => self.warning(failure, no_key).map(Trouble::Warning),

@@ -10,6 +10,7 @@ use anyhow::{Result, ensure};
 use etcd_charm_ports::etcd::Client;
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::paths::backups::SPOOL;
+use etcd_charm_rules::reason::BackupProblem;
 use etcd_charm_rules::world::backups::{BackupReport, Settings};
 
 use super::recorder::MemberState;
@@ -19,7 +20,7 @@ use crate::coordinator::trouble::Failure;
 use crate::coordinator::{Coordinator, Disposition};
 use crate::format::codec::Keys;
 use crate::member;
-use crate::store::Store;
+use crate::store::{self, Store};
 
 /// Where the service finds and keeps its files.
 pub(super) struct Places {
@@ -52,6 +53,7 @@ pub(super) enum Task {
 struct Failing {
     since: Instant,
     why: String,
+    problem: Option<BackupProblem>,
 }
 
 /// The state and the connections that all loops of the service use.
@@ -156,7 +158,11 @@ impl Shared {
                     tracing::warn!("{why}");
                 }
                 let since = before.map_or_else(Instant::now, |failing| failing.since);
-                failures.insert(task, Failing { since, why });
+                let problem = match task {
+                    Task::Member => Some(BackupProblem::MemberSilent),
+                    _ => store::problem_of(error),
+                };
+                failures.insert(task, Failing { since, why, problem });
             }
         }
         outcome.ok()
@@ -167,7 +173,11 @@ impl Shared {
         let no_key = self.keys().err().map(|error| format!("{error:#}"));
         let all: Vec<_> = failures
             .values()
-            .map(|failing| Failure { duration: failing.since.elapsed(), why: &failing.why })
+            .map(|failing| Failure {
+                duration: failing.since.elapsed(),
+                why: &failing.why,
+                problem: failing.problem,
+            })
             .collect();
         self.coordinator().report(&all, no_key.as_deref())
     }

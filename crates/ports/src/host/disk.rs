@@ -68,8 +68,14 @@ pub fn check(directory: impl AsRef<Path>, needed_bytes: u64, remedy: &str) -> an
     let place = directory.as_ref().display();
     let free = free(nearest(directory.as_ref()))
         .with_context(|| format!("cannot read the free disk space in {place}"))?;
-    shortage(place, needed_bytes, free).map_or(Ok(()), |shortage| bail!("{shortage}; {remedy}"))
+    shortage(place, needed_bytes, free)
+        .map_or(Ok(()), |shortage| bail!(NoSpace(format!("{shortage}; {remedy}"))))
 }
+
+/// The error of [`check`] for a disk with too little free space.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct NoSpace(String);
 
 /// Whether both are on one file system.
 pub fn is_same(one: impl AsRef<Path>, other: impl AsRef<Path>) -> Result<bool> {

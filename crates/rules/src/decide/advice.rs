@@ -2,16 +2,17 @@
 //! named only once its ports were tried, and it shows no sign of life. `rig/check/advice.rs` has the conditions of
 //! every destructive command.
 
-use etcd_charm_ports::etcd::{Member, PortAnswer, port_of};
+use etcd_charm_ports::etcd::{Member, PortAnswer};
 use etcd_charm_ports::juju::UnitName;
 
 use super::disasters::survey::may_have_data;
 use super::members::{healing, startup_check};
+use super::symptoms::Symptom;
 use super::wording::voters;
 use crate::reason::{HealthReason, Reason};
 use crate::relations::cluster::UnitRecord;
 use crate::remedy::{Advice, Remedy, advise, joined};
-use crate::world::contact::Contact;
+use crate::world::contact::{ConnectionFault, Contact};
 use crate::world::naming::{name_and_address, unit_of};
 use crate::world::quorum::quorum;
 use crate::world::{Data, World};
@@ -99,7 +100,7 @@ pub(super) fn checked(w: &World, words: Advice) -> Advice {
 /// What to do about these unhealthy members of a cluster that has its quorum.
 pub(super) fn about_members(w: &World, members: &[&Member]) -> Advice {
     let (lost, alive): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|it| may_be_lost(w, &it.name));
-    let mut all = Vec::from_iter(alive.iter().map(|it| what_to_check(w, &it.name, &unit_of(w, it))));
+    let mut all = Vec::from_iter(alive.iter().map(|member| about_living_member(w, member)));
     if !lost.is_empty() {
         let units = Vec::from_iter(lost.iter().map(|member| unit_of(w, member)));
         let then = advise!("run {}", Remedy::RemoveByForce(units.clone()));
@@ -109,6 +110,14 @@ pub(super) fn about_members(w: &World, members: &[&Member]) -> Advice {
         ));
     }
     Advice::list(all)
+}
+
+fn about_living_member(w: &World, member: &Member) -> Advice {
+    let unit = unit_of(w, member);
+    if Symptom::of(w, &member.name) == Some(Symptom::Lagging) {
+        return Remedy::CheckSpeed(unit).into();
+    }
+    what_to_check(w, &member.name, &unit)
 }
 
 /// What to do without a quorum.
@@ -224,7 +233,11 @@ fn about_recovery(survivor: &UnitName, voters: &Voters) -> Advice {
         );
     }
     let units = voters.silent.iter().map(UnitName::to_string).collect();
-    Remedy::IfLost { units, they_are: "machines are".to_owned(), then: recover.into() }.into()
+    let if_lost = Remedy::IfLost { units, they_are: "machines are".to_owned(), then: recover.into() };
+    if voters.silent.is_empty() {
+        return if_lost.into();
+    }
+    advise!("check the unreachable machines and the network; {}", if_lost)
 }
 
 fn about_restore(w: &World, voters: &Voters) -> Advice {
@@ -282,7 +295,6 @@ pub(super) fn about_living(w: &World, unit: &UnitName) -> Advice {
 
 /// The same by member name, since a member may have no unit.
 fn what_to_check(w: &World, name: &str, unit: &str) -> Advice {
-    use PortAnswer::{HangsUp, Mute, Open, Refused, Rejects, Silent, Untrusted};
     if name == w.member_name() {
         return see_log(w).into();
     }
@@ -291,25 +303,15 @@ fn what_to_check(w: &World, name: &str, unit: &str) -> Advice {
     }
     let see_status = Advice::from(Remedy::SeeStatus(unit.to_owned()));
     let Some(contact) = w.contact(name) else { return see_status };
-    let client = port_of(&contact.target.client).unwrap_or_default();
-    let peer = port_of(&contact.target.peer).unwrap_or_default();
-    let closed = match (contact.client, contact.peer) {
-        (Rejects | Untrusted(_) | HangsUp, _) | (_, Rejects | Untrusted(_) | HangsUp) => {
-            return advise!("if this lasts, {}", Remedy::CheckCertificates);
+    match contact.fault() {
+        None => see_status,
+        Some(ConnectionFault::Tls) => advise!("if this lasts, {}", Remedy::CheckCertificates),
+        Some(ConnectionFault::Refused) => {
+            advise!("{}, and if its etcd runs, {}", see_status, Remedy::CheckFirewall(unit.to_owned()))
         }
-        (Open | Mute, Open | Mute) => return see_status,
-        (Refused, Refused) => {
-            return advise!(
-                "{}, and if its etcd runs, {}",
-                see_status,
-                Remedy::CheckFirewall(unit.to_owned())
-            );
-        }
-        (Silent, Silent) => vec![client, peer],
-        (Silent, _) | (Refused, Open | Mute) => vec![client],
-        (_, Silent | Refused) => vec![peer],
-    };
-    Remedy::OpenPorts(closed).into()
+        Some(ConnectionFault::Silent) => Remedy::OpenPorts(contact.ports().into()).into(),
+        Some(ConnectionFault::PortClosed(port)) => Remedy::OpenPorts(vec![port]).into(),
+    }
 }
 
 /// For a server whose own log says what it lacks.

@@ -12,7 +12,7 @@ use crate::decide::Next;
 use crate::decide::daemon::Wanted;
 use crate::event::{Event, LeavingHook};
 use crate::options::{KeyPlace, Options};
-use crate::reason::{BackupTrouble, Warning};
+use crate::reason::{BackupTrouble, Short, Warning};
 use crate::relations::azure::{self, Container};
 use crate::relations::object_storage::{Secret, StoreKind, secret_id};
 use crate::relations::s3::{self, Bucket};
@@ -93,9 +93,14 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
         w.event == Event::UpdateStatus
             || service.report.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
     };
-    let reported = || w.host.daemons.backups.as_ref().filter(lasts)?.trouble(w.now_s);
+    let provider = w.related.iter().find(|related| related.endpoint.offers_store());
+    let provider = provider.map_or("backup_directory", |related| &related.application);
+    let reported = || w.host.daemons.backups.as_ref().filter(lasts)?.trouble_with(provider, w.now_s);
     let waiting = || Some(BackupTrouble::LogWaits { until: times::text(drop_s(w)? * 1000)[..10].to_owned() });
-    let failed = failed.map(|report| BackupTrouble::Reported { report });
+    let failed = failed.map(|report| BackupTrouble::Reported {
+        report,
+        summary: Short::new("the backup service cannot be configured"),
+    });
     let trouble = failed.or_else(unsettled).or_else(reported).or_else(|| missing_key(w)).or_else(waiting)?;
     Some(Warning::Backups { trouble })
 }

@@ -3,12 +3,12 @@
 use etcd_charm_ports::etcd::{Member, PortAnswer, host_of};
 use etcd_charm_ports::juju::UnitName;
 
-use super::advice;
-use crate::options::OptionError;
+use super::{advice, symptoms};
+use crate::options::{self, OptionError};
 use crate::reason::{
     HealthReason, KnownPeers, MembershipReason, OptionReason, PauseReason, Reason, VersionReason,
 };
-use crate::remedy::Advice;
+use crate::remedy::{Advice, joined};
 use crate::step::StepKind;
 use crate::world::naming::name_and_address;
 use crate::world::restart_safety::awaited_rejoin;
@@ -36,7 +36,9 @@ pub(super) fn with_joiner(w: &World, waits: Reason) -> Reason {
     if !is_held_up || joiners.is_empty() {
         return waits;
     }
-    MembershipReason::OtherHasNotJoined { waits: waits.to_string(), remedy: Advice::list(joiners) }.into()
+    let summary = waits.short().then("check the unit that is still joining");
+    MembershipReason::OtherHasNotJoined { waits: waits.to_string(), remedy: Advice::list(joiners), summary }
+        .into()
 }
 
 /// The status of an upgrade that `waits` for another unit's. That takes an operator while a member is paused.
@@ -48,8 +50,8 @@ pub(super) fn awaited_turn(w: &World, waits: VersionReason) -> Reason {
 
 /// All invalid options, in one line.
 pub(super) fn wrong_options(errors: &[OptionError]) -> Reason {
-    let all: Vec<String> = errors.iter().map(ToString::to_string).collect();
-    OptionReason::Invalid { errors: all.join("; ") }.into()
+    let summary = options::short_form(errors);
+    OptionReason::Invalid { errors: joined(errors, "; "), summary }.into()
 }
 
 /// A server that was started without a quorum does not answer at all. Only the other units' databags and its
@@ -65,7 +67,8 @@ pub(super) fn mute_without_quorum(w: &World, says: &str) -> Option<Reason> {
     let known = KnownPeers(stored.max(others + 1));
     let says = with_closed_ports(w, says);
     let remedy = advice::about_quorum(w);
-    paused_quorum(w).or(Some(HealthReason::SilentWithoutQuorum { known, says, remedy }.into()))
+    let summary = symptoms::of_lost_quorum(w);
+    paused_quorum(w).or(Some(HealthReason::SilentWithoutQuorum { known, says, remedy, summary }.into()))
 }
 
 /// The status without a quorum while a member is paused.
@@ -104,7 +107,8 @@ pub(super) fn sick_members(w: &World) -> Option<Reason> {
     let reason = match sick_without_unit(w, members) {
         None => {
             let all = Vec::from_iter(sick_voters(w, members).map(|(member, _)| member));
-            HealthReason::Sick { known, sick, remedy: advice::about_members(w, &all) }
+            let summary = symptoms::of_members(w, &all);
+            HealthReason::Sick { known, sick, remedy: advice::about_members(w, &all), summary }
         }
         Some(member) => {
             HealthReason::SickWithoutUnit { known, sick, name: member.name.clone(), id: member.id }

@@ -44,7 +44,9 @@ pub(super) fn prefixes(text: &str) -> Result<BTreeMap<String, BTreeSet<String>>,
             .split_once('=')
             .and_then(|(name, prefix)| typed::items(name).next().zip(typed::items(prefix).next()));
         let Some((name, prefix)) = parts else {
-            return Err(format!("{item:?}; accepted: pairs such as calico=/calico/, one for each prefix"));
+            return Err(format!(
+                "{item:?} is invalid; accepted: pairs such as calico=/calico/, one for each prefix"
+            ));
         };
         if overlap(prefix, OWN_KEYS) {
             return Err(format!(

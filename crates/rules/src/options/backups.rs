@@ -93,9 +93,9 @@ pub(super) fn directory(text: &str) -> Result<Option<String>, String> {
     match TAKEN.iter().find(|taken| std::path::Path::new(&tidy).starts_with(taken)) {
         _ if text.is_empty() => Ok(None),
         _ if text.starts_with("s3://") => Err(format!("{text:?} is a bucket; relate s3-credentials instead")),
-        _ if !path.starts_with('/') || parts.is_empty() || is_odd => {
-            Err(format!("{text:?}; accepted: empty, or an absolute path such as /srv/etcd-backups"))
-        }
+        _ if !path.starts_with('/') || parts.is_empty() || is_odd => Err(format!(
+            "{text:?} is invalid; accepted: empty, or an absolute path such as /srv/etcd-backups"
+        )),
         Some(taken) => Err(format!(
             "{taken} is reserved for etcd; accepted: a directory on a network share or a second disk"
         )),
@@ -121,7 +121,7 @@ pub(super) fn window(text: &str) -> Result<u64, String> {
     let seconds = seconds.filter(|seconds| *seconds <= 60 * DAY_S);
     seconds.ok_or_else(|| {
         format!(
-            "{text:?}; accepted: a duration of up to 60 days, such as 7d or 36h, or 0 to \
+            "{text:?} is invalid; accepted: a duration of up to 60 days, such as 7d or 36h, or 0 to \
             disable the change log"
         )
     })
@@ -153,7 +153,7 @@ pub(super) fn recipients(text: &str) -> Result<Vec<String>, String> {
     }
     match keys.iter().find(|key| recipient(key).is_none()) {
         Some(key) if key.starts_with("age1") => Err(format!("{key:?} is truncated or mistyped; {accepted}")),
-        Some(key) => Err(format!("{key:?}; {accepted}")),
+        Some(key) => Err(format!("{key:?} is invalid; {accepted}")),
         None if keys.len() > RECIPIENTS_MAX => {
             Err(format!("{} keys; accepted: up to {RECIPIENTS_MAX}", keys.len()))
         }

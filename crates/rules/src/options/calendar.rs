@@ -89,10 +89,10 @@ impl Calendar {
     }
 }
 
-/// What is wrong with text that is not a [`Calendar`], as words that follow it; none if that is unclear.
+/// What is wrong with text that is not a [`Calendar`], as words that follow it.
 pub(super) fn fault(text: &str) -> &'static str {
     let words: Vec<&str> = text.split_whitespace().collect();
-    let Some((last, others)) = words.split_last() else { return "" };
+    let Some((last, others)) = words.split_last() else { return " is invalid" };
     let is_zone =
         last.contains('/') || (last.len() >= 3 && last.bytes().all(|byte| byte.is_ascii_uppercase()));
     let is_span = last.split_once('-').is_some_and(|(from, to)| time_of(from).and(time_of(to)).is_some());
@@ -103,7 +103,7 @@ pub(super) fn fault(text: &str) -> &'static str {
     } else if is_span {
         " has an end time, but a window always lasts an hour"
     } else {
-        ""
+        " is invalid"
     }
 }
 

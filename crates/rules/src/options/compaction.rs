@@ -3,7 +3,7 @@
 
 use etcd_charm_ports::etcd::Compaction;
 
-use super::{OptionError, typed};
+use super::{Fault, OptionError, typed};
 
 const MODE: &str = "auto_compaction_mode";
 const RETENTION: &str = "auto_compaction_retention";
@@ -16,22 +16,36 @@ const MANY: i64 = 1000;
 pub(super) fn read(mode: &str, retention: &str) -> Result<Option<Compaction>, OptionError> {
     let count = typed::whole_number(retention);
     let is_zero = count == Some(0) || typed::duration(retention).is_some_and(|time| time.is_zero());
-    let refused = |option, problem: String| Err(OptionError { option, problem });
+    let refused = |option, fault, problem: String| Err(OptionError { option, problem, fault });
     let (mode, read) = match mode.to_lowercase().as_str() {
         "" | "off" | "none" if retention.is_empty() || is_zero => return Ok(None),
         "" if count.is_some_and(|count| count >= MANY) => {
             let unclear = format!("{retention} could mean hours or revisions; accepted: periodic, revision");
-            return refused(MODE, format!("required, because {RETENTION} {unclear}"));
+            return refused(
+                MODE,
+                Fault::RequiredBy(RETENTION),
+                format!("required, because {RETENTION} {unclear}"),
+            );
         }
         "" | "periodic" => ("periodic", period(retention)),
         "revision" | "revisions" => {
             ("revision", count.map(|count| count.to_string()).ok_or("with mode revision: a whole number"))
         }
-        _ => return refused(MODE, format!("{mode:?}; accepted: periodic, revision or empty")),
+        _ => {
+            return refused(
+                MODE,
+                Fault::Invalid(mode.to_owned()),
+                format!("{mode:?} is invalid; accepted: periodic, revision or empty"),
+            );
+        }
     };
     match read {
         Ok(retention) => Ok(Some(Compaction { mode: mode.to_owned(), retention })),
-        Err(accepted) => refused(RETENTION, format!("{retention:?}; accepted {accepted}")),
+        Err(accepted) => refused(
+            RETENTION,
+            Fault::Invalid(retention.to_owned()),
+            format!("{retention:?} is invalid; accepted {accepted}"),
+        ),
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use etcd_charm_ports::etcd::{Minor, Version};
 
-use super::{OptionError, typed};
+use super::{Fault, OptionError, typed};
 
 /// The operator's release.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
@@ -96,12 +96,18 @@ impl fmt::Debug for ReleaseSource {
 pub(super) fn read(source: &str, sum: &str) -> Result<Option<WantedRelease>, OptionError> {
     const SUMS: &str = "the file's SHA-256 (64 hexadecimal digits) or SHA-1 (40)";
     const SOURCES: &str = "a version such as 3.6.16, http://…, https://…, file:///… or an absolute path";
-    let refuse = |option, problem| OptionError { option, problem };
+    // The value is left out, because a URL may contain a password.
+    let refuse = |option, problem| OptionError { option, problem, fault: Fault::Invalid(String::new()) };
+    let require = |option, other, problem| OptionError { option, problem, fault: Fault::RequiredBy(other) };
     let checked =
         || checksum(sum).map_err(|fault| refuse("source-sum", format!("{fault}; accepted: {SUMS}")));
     if source.is_empty() {
         let problem = "required with source-sum; accepted: a version, or the URL or path of a tarball";
-        return if sum.is_empty() { Ok(None) } else { Err(refuse("bin-source", problem.to_owned())) };
+        return if sum.is_empty() {
+            Ok(None)
+        } else {
+            Err(require("bin-source", "source-sum", problem.to_owned()))
+        };
     }
     let number =
         source.trim_start_matches("etcd").trim_start_matches([' ', '-']).trim_start_matches(['v', 'V']);
@@ -120,7 +126,11 @@ pub(super) fn read(source: &str, sum: &str) -> Result<Option<WantedRelease>, Opt
         ));
     };
     if sum.is_empty() {
-        return Err(refuse("source-sum", format!("required with bin-source; accepted: {SUMS}")));
+        return Err(require(
+            "source-sum",
+            "bin-source",
+            format!("required with bin-source; accepted: {SUMS}"),
+        ));
     }
     Ok(Some(WantedRelease::Tarball { source, sum: checked()? }))
 }
@@ -134,7 +144,7 @@ fn checksum(text: &str) -> Result<Checksum, String> {
         (Some(sum), _) if sums.is_empty() => Ok(sum),
         (Some(_), _) => Err(format!("it has {} checksums", sums.len() + 1)),
         (None, Some(digits @ 32..)) => Err(format!("it has {digits} digits")),
-        (None, _) => Err(format!("{text:?}")),
+        (None, _) => Err(format!("{text:?} is invalid")),
     }
 }
 

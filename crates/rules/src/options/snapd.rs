@@ -23,7 +23,7 @@ pub(super) fn refresh(text: &str) -> Result<SnapdRefresh, String> {
         "" => Ok(SnapdRefresh::Default),
         "max" => Ok(SnapdRefresh::Monthly),
         _ => RefreshTimer::parse(&timer).map(SnapdRefresh::Timer).ok_or_else(|| {
-            format!("{text:?}; accepted: max, empty, or a snapd timer such as sun5,23:00-01:00")
+            format!("{text:?} is invalid; accepted: max, empty, or a snapd timer such as sun5,23:00-01:00")
         }),
     }
 }

@@ -27,34 +27,37 @@ fn every_invalid_value_is_reported_with_what_is_accepted() {
             json!({"bind_with_insecure_http": true, "port": 4001}),
             "bind_with_insecure_http: it uses 4001, which is also port; set port to another port",
         ),
-        (json!({"heartbeat_interval": 0}), "heartbeat_interval: 0 ms; accepted: 1 or more"),
+        (json!({"heartbeat_interval": 0}), "heartbeat_interval: 0 ms is invalid; accepted: 1 or more"),
         (
             json!({"heartbeat_interval": 300}),
             "election_timeout: 1000 ms is less than five heartbeat intervals of 300 ms; accepted: 1500 to \
              50000",
         ),
-        (json!({"election_timeout": 60000}), "election_timeout: 60000 ms; accepted: up to 50000"),
+        (json!({"election_timeout": 60000}), "election_timeout: 60000 ms is invalid; accepted: up to 50000"),
         (
             json!({"snapshot_count": "many"}),
-            "snapshot_count: \"many\"; accepted: auto, or a whole number above 0",
+            "snapshot_count: \"many\" is invalid; accepted: auto, or a whole number above 0",
         ),
-        (json!({"tls_min_version": "SSL3"}), "tls_min_version: \"SSL3\"; accepted: TLS1.2, TLS1.3 or empty"),
+        (
+            json!({"tls_min_version": "SSL3"}),
+            "tls_min_version: \"SSL3\" is invalid; accepted: TLS1.2, TLS1.3 or empty",
+        ),
         (
             json!({"quota_backend_bytes": -1}),
-            "quota_backend_bytes: -1; accepted: 0 (etcd's default) or a size in bytes",
+            "quota_backend_bytes: -1 is invalid; accepted: 0 (etcd's default) or a size in bytes",
         ),
         (
             json!({"auto_compaction_mode": "daily"}),
-            "auto_compaction_mode: \"daily\"; accepted: periodic, revision or empty",
+            "auto_compaction_mode: \"daily\" is invalid; accepted: periodic, revision or empty",
         ),
         (
             json!({"auto_compaction_mode": "revision", "auto_compaction_retention": "1h"}),
-            "auto_compaction_retention: \"1h\"; accepted with mode revision: a whole number",
+            "auto_compaction_retention: \"1h\" is invalid; accepted with mode revision: a whole number",
         ),
-        (json!({"enable_v2": "maybe"}), "enable_v2: \"maybe\"; accepted: auto, true, false"),
+        (json!({"enable_v2": "maybe"}), "enable_v2: \"maybe\" is invalid; accepted: auto, true, false"),
         (
             json!({"certificate_authority": "mine"}),
-            "certificate_authority: \"mine\"; accepted: relation, internal",
+            "certificate_authority: \"mine\" is invalid; accepted: relation, internal",
         ),
         (
             json!({"bin-source": "file:///x"}),

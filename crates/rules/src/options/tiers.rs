@@ -55,7 +55,7 @@ impl Tiers {
 
 fn refusal(item: &str) -> String {
     format!(
-        "{item:?}; accepted: empty, or counts up to {COUNT_MAX} for hourly, daily, weekly, monthly and yearly, such as daily=14,weekly=8"
+        "{item:?} is invalid; accepted: empty, or counts up to {COUNT_MAX} for hourly, daily, weekly, monthly and yearly, such as daily=14,weekly=8"
     )
 }
 

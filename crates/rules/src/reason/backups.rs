@@ -2,14 +2,19 @@
 
 use etcd_charm_ports::paths::backups::WAITING;
 
+use super::Short;
 use super::table::reasons;
 
 reasons! {
     /// What follows `backups:` in a warning.
     pub enum BackupTrouble;
 
-    Reported { report: String = "the log is behind; last backup: 3 h ago; log: 90 s behind; last drill: passed 2 days ago" }
+    Reported {
+        report: String = "the log is behind; last backup: 3 h ago; log: 90 s behind; last drill: passed 2 days ago",
+        summary: Short
+    }
         Active: "{report}",
+        short_from: summary.clone(),
         meaning: "The backup service has reported a problem (the most serious one is shown), or a step in \
             setting up the service has failed.",
         remedy: "See [when backups fail](backups.md#when-backups-fail). Backups resume automatically once \
@@ -20,26 +25,36 @@ reasons! {
         remedy: "Fix the error shown by `journalctl -u etcd-backup`. systemd keeps restarting the service.";
     TwoStores { provider: String = "s3-integrator" }
         Active: "there are two stores: reset backup_directory, or remove the relation to {provider}",
+        short: "there are two stores",
+        next: "keep only backup_directory or the relation",
         meaning: "Both a directory and a relation are configured as the backup store. If the backup service \
             is already running, it keeps using its current store. Otherwise no backups are taken.",
         remedy: "Keep only one of the two backup stores.";
     TwoProviders { provider: String = "s3-integrator", other: String = "azure-storage-integrator" }
         Active: "two stores are related: remove the relation to {provider} or to {other}",
+        short: "two stores are related",
+        next: "remove one of the relations",
         meaning: "Two related applications each provide a backup store. If the backup service is already \
             running, it keeps using its current store. Otherwise no backups are taken.",
         remedy: "Keep only one of the two relations.";
     NoBucket { provider: String = "s3-integrator", why: String }
         Active: "{provider}: {why}",
+        short: "{provider} provides no usable store" | "the relation provides no usable store",
+        next: "check its status",
         meaning: "The related application has not provided a usable bucket or container. If the backup \
             service is already running, it keeps using its current store.",
         remedy: "Check that application's status and configuration.";
     NoKey { id: String = "secret:…", why: String, application: String = "etcd" }
         Active: "backup_identity: {why}: juju grant-secret {id} {application}",
+        short: "backup_identity cannot be read",
+        next: "grant the secret to {application}",
         meaning: "Backups continue, but restores and restore drills (test restores) may not have the private \
             key that decrypts the backups.",
         remedy: "Run the command in the status.";
     LogWaits { until: String = "2026-03-21" }
         Active: "changes that were not uploaded wait in {WAITING} for a new backup store, until {until}",
+        short: "changes that were not uploaded need a store",
+        next: "configure one by {until}",
         meaning: "The backup store was removed while some changes were still waiting to be uploaded. The \
             charm will delete these changes on the date in the status.",
         remedy: "To keep the changes, configure a backup store before that date. If you do not need them, \

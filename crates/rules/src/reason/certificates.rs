@@ -15,6 +15,7 @@ reasons! {
             provider](../how-to/certificates.md#use-a-certificate-provider).";
     RelationUnread { unread: Unread = "relation certificates:1 cannot be read: …" }
         Blocked: "No TLS certificates: {unread}",
+        short: "No TLS certificates: the relation to the certificate provider cannot be read",
         meaning: "Juju returns no data for the relation to the certificate provider, and this unit has no \
             certificates yet.",
         remedy: "Run the command in the status, then relate a certificate provider again.";
@@ -26,14 +27,18 @@ reasons! {
             needs [two options](../how-to/certificates.md#vault) to be set.";
     Incomplete { authority: String = "easyrsa", what: String = "the client certificate" }
         Waiting: "Requesting TLS certificates from {authority}: waiting for {what}",
+        short: "Requesting TLS certificates from {authority}, which has sent only some"
+            | "Requesting TLS certificates, some of which are still missing",
         meaning: "The certificate provider has sent only part of its response.",
         remedy: "If the status persists, check the provider's unit.";
     RequestFailed { authority: String = "easyrsa", error: String }
         Waiting: "Requesting TLS certificates from {authority}: {error}",
+        short: "Requesting TLS certificates from {authority} has failed",
         meaning: "This unit could not create its private key or its certificate signing request.",
         remedy: "Fix the cause. The charm retries in every hook.";
     NewAddress { authority: String = "easyrsa", address: String = "10.0.0.9" }
         Waiting: "Requesting TLS certificates from {authority} for the address {address}",
+        short: "Requesting TLS certificates for a new address",
         meaning: "The machine has a new address. Other members can use that address once the certificate \
             includes it.",
         remedy: "No action is needed. If the status persists, check the certificate provider's unit.";
@@ -43,12 +48,16 @@ reasons! {
         remedy: String = "make it issue new certificates, or run juju config etcd certificate_authority=internal"
     }
         Blocked: "Certificates expire within {within} and {authority} has not renewed them: {remedy}",
+        short: "Certificates expire within {within} and {authority} has not renewed them"
+            | "Certificates expire within {within} and were not renewed",
         meaning: "etcd is still serving, but clients and other members will reject this unit once its \
             certificates expire. Either the certificate provider has not responded to the renewal request, \
             or its own CA certificate is about to expire.",
         remedy: "[Renew the certificates](../how-to/certificates.md#renewal).";
     Expired { what: &'static str = "have expired", why: String }
         Blocked: "This unit's certificates {what}, so nobody accepts them (check its clock too): {why}",
+        short: "This unit's certificates {what}, so nobody accepts them",
+        next: "check its clock, and run the health action",
         meaning: "Other members and clients reject this unit, but its data is intact. The same applies to \
             certificates that `are not valid yet`. The rest of the status says why the unit has no new \
             certificates.",
@@ -56,17 +65,21 @@ reasons! {
             CA](../how-to/certificates.md#switch-to-another-ca). etcd will then recover automatically.";
     NotSigned { error: String }
         Blocked: "The internal CA: {error}",
+        short: "The internal CA cannot issue certificates",
         meaning: "The leader cannot sign certificates, so no unit can join and no certificate can be \
             renewed. etcd keeps running.",
         remedy: "Follow the status. If the CA's private key is lost, [switch to another \
             CA](../how-to/certificates.md#switch-to-another-ca). You can switch back afterwards.";
     NotShared { error: String }
         Blocked: "Clients' certificates: {error}",
+        short: "Clients' certificates cannot be issued or shared",
         meaning: "The leader cannot share the client certificates, or cannot delete the internal CA after a \
             switch to another CA. The status gives the cause.",
         remedy: "Follow the status. The charm retries in every hook.";
     Unusable { authority: String = "easyrsa", why: String }
         Blocked: "Certificate from {authority} cannot be used: {why}; {AGAIN}",
+        short: "Certificate from {authority} cannot be used: {why}"
+            | "Certificate from {authority} cannot be used",
         meaning: "The certificate provider's response is unusable.",
         remedy: "Fix the certificate provider.";
     Rejected {
@@ -74,6 +87,7 @@ reasons! {
         what: String = "the certificate request of etcd/0: DOMAIN_NOT_ALLOWED (102): …"
     }
         Blocked: "{authority} rejected {what}; correct the certificate provider's settings, or extra_sans",
+        short: "{authority} rejected a certificate request",
         meaning: "The status includes the provider's own error code and message. If the status names `the \
             client \"…\"`, only the request for that client was rejected, and the client keeps using \
             another certificate. If the status says `rejected IP addresses in certificates`, the provider \
@@ -83,6 +97,7 @@ reasons! {
     Withdrawn { authority: String = "vault", whose: String = "the server" }
         Blocked: "{authority} withdrew the certificate of {whose}, which stays in use until replaced: remove \
             the relation to {authority}, and relate it again",
+        short: "{authority} withdrew the certificate of {whose}" | "{authority} withdrew a certificate",
         meaning: "The certificate provider has withdrawn or revoked a certificate. It is one of this unit's \
             own certificates, unless the status names a client. The certificate stays in use until it is \
             replaced.",
@@ -101,6 +116,8 @@ reasons! {
     ClientsLoading { until: String = "2026-03-14 09:30:00 UTC", what: String = "the new CA" }
         Waiting: "Changing the CA: clients have until {until} to load {what}; the rotation will continue at \
             the next check after that",
+        short: "Changing the CA: clients have until {until} to load {what}"
+            | "Changing the CA: clients have until {until} to load new files",
         meaning: "A CA rotation waits twice, each time for the duration set in `ca_change_delay`: first so \
             that related applications can load `the new CA`, then so that they can load `their new \
             certificates`. etcd serves as usual.",

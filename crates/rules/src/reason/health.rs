@@ -3,6 +3,7 @@
 use etcd_charm_ports::etcd::MemberId;
 use etcd_charm_ports::juju::UnitName;
 
+use super::Short;
 use super::phrases::{AGAIN, KnownPeers};
 use super::table::reasons;
 use crate::remedy::Advice;
@@ -13,9 +14,11 @@ reasons! {
 
     Sick {
         known: KnownPeers = "3 known peers",
-        sick: String = "etcd2 (10.0.0.3) unreachable (ports 2379 and 2380: no response)", remedy: Advice
+        sick: String = "etcd2 (10.0.0.3) unreachable (ports 2379 and 2380: no response)", remedy: Advice,
+        summary: Short
     }
         Blocked: "UnHealthy with {known}: {sick}; {remedy}",
+        short_from: summary.prefixed(&format!("UnHealthy with {known}: ")),
         meaning: "The cluster is serving, but this unit cannot use the named member. `no response` means that \
             the member's machine is down or that a firewall drops the packets. `refused` means that its etcd \
             is stopped or that a firewall rejects the packets. `is not serving reads` means that the member \
@@ -27,6 +30,8 @@ reasons! {
         who: String = "etcd0 (10.0.0.1)", ports: String = "port 2379: open, port 2380: no response", remedy: Advice
     }
         Blocked: "Cannot reach the peer port of {who}: {ports}; {remedy}",
+        short: "Cannot reach the peer port of {who}" | "Cannot reach the peer port of another member",
+        next: "check the firewall and the certificates",
         meaning: "The named member is running, but this unit's member cannot communicate with it, so one of \
             the two cannot join the cluster or keep up with it.",
         remedy: "Open `management_port` between all units, in both directions. If a certificate is rejected, \
@@ -38,19 +43,23 @@ reasons! {
         Blocked: "UnHealthy with {known}: {sick}; Juju lists no unit for {name} and goal-state fails (see \
             juju debug-log), so the charm does not remove that member: check its machine; if it is gone for \
             good, run etcdctl member remove {id} in a root shell on this unit",
+        short: "UnHealthy with {known}: {name} does not respond and has no unit"
+            | "UnHealthy with {known}: a member without a unit does not respond",
         meaning: "The charm cannot confirm that the member's unit was removed, so it keeps the member.",
         remedy: "Find the cause in `juju debug-log`. If the machine is permanently lost, remove the member \
             with the command in the status.";
-    NoQuorum { known: KnownPeers = "3 known peers", why: String, remedy: Advice }
+    NoQuorum { known: KnownPeers = "3 known peers", why: String, remedy: Advice, summary: Short }
         Blocked: "UnHealthy with {known}: no quorum; {why}; {remedy}",
+        short_from: without_quorum(*known, summary),
         meaning: "At least half of the members are not responding, so the cluster cannot serve writes or \
             linearizable reads.",
         remedy: "Follow the status to bring the other members back. If their machines or their data are \
             permanently lost, [recover the quorum](../how-to/recover-lost-quorum.md). The status suggests a \
             recovery only if the reachable members are too few for a quorum. A member that refuses \
             connections counts as reachable.";
-    SilentWithoutQuorum { known: KnownPeers = "3 known peers", says: String, remedy: Advice }
+    SilentWithoutQuorum { known: KnownPeers = "3 known peers", says: String, remedy: Advice, summary: Short }
         Blocked: "UnHealthy with {known}: no quorum; etcd is waiting for one: {says}; {remedy}",
+        short_from: without_quorum(*known, summary),
         meaning: "This unit's etcd was started while the cluster had no quorum, and will not respond until \
             there is a quorum.",
         remedy: "Follow the status to bring the other members back. If their machines or their data are \
@@ -59,16 +68,20 @@ reasons! {
             connections counts as reachable.";
     HealthActionFailed { why: String }
         Blocked: "The action health has failed: {why}",
-        meaning: "The `health` action found a problem while this unit was active.",
-        remedy: "Read the action's results. The next hook, or a successful run of `health`, will update the \
+        short: "The action health has failed: the cluster was unhealthy",
+        meaning: "The `health` action found a problem while this unit was active, and no other status \
+            describes that problem.",
+        remedy: "Read the action's output. The next hook, or a successful run of `health`, will update the \
             status.";
     AlarmsUnknown { known: KnownPeers = "3 known peers", cause: String }
         Blocked: "UnHealthy with {known}: alarms cannot be listed: {cause}; {AGAIN}",
+        short: "UnHealthy with {known}: alarms cannot be listed",
         meaning: "The members respond, but the request to list etcd's alarms fails.",
         remedy: "If the status persists, run the `health` action, and run `journalctl -u snap.etcd.etcd` on \
             the unit (with `bin-source`, use `-u etcd-release`).";
     LockedOut { user: String = "client", remedy: Advice = "on any unit, run etcdctl …" }
         Blocked: "etcd's users and roles are on, and the charm's user {user} lacks the role root: {remedy}",
+        short: "etcd's users and roles are on, and the charm is locked out",
         meaning: "etcd authentication is enabled, and the charm is locked out. etcd keeps serving the \
             clients that have access, but the charm makes no changes.",
         remedy: "Run the two commands in the status. See [when the charm is locked \
@@ -77,6 +90,9 @@ reasons! {
         Blocked: "{first} and {others} each serve as a separate cluster, so writes to one never reach the \
             other: stop the clients, run the snapshot action on each, keep one and remove the other, for \
             example {remedy}",
+        short: "{first} and {others} each serve as a separate cluster"
+            | "{first} and others each serve as a separate cluster",
+        next: "stop the clients, and run the health action",
         meaning: "The cluster has split in two. Either the quorum was recovered on both units, or it was \
             recovered on one while the other was still serving, or several machines were reverted to an \
             earlier state together.",
@@ -86,6 +102,9 @@ reasons! {
     PredatesRecovery { on: UnitName = "etcd/0", unit: UnitName = "etcd/0", remedy: Advice }
         Blocked: "This unit's data predates the recovery of the quorum on {on}, and the recovered cluster \
             does not respond: bring {unit} back, and this unit will rejoin automatically; {remedy}",
+        short: "This unit's data predates the recovery of the quorum, and {unit} does not respond"
+            | "This unit's data predates the recovery of the quorum",
+        next: "bring {unit} back",
         meaning: "This member came back after the quorum was recovered without it, and the recovered cluster \
             is unreachable. etcd stays stopped, because any writes that it accepted would be lost.",
         remedy: "Bring back the unit that the status names. If that unit is permanently lost, remove it and \
@@ -94,6 +113,7 @@ reasons! {
         Blocked: "This unit's data predates the recovery of the quorum on units that are gone: if the \
             list-backups action shows newer data, or you have a newer snapshot, run the restore action, \
             otherwise {remedy}",
+        short: "This unit's data predates the recovery of the quorum on units that are gone",
         meaning: "This member came back after the quorum was recovered without it, and the units of the \
             recovered cluster have since been removed. etcd stays stopped, because its data lacks the writes \
             that those units accepted.",
@@ -108,6 +128,7 @@ reasons! {
             restore revision=latest {here}; if detached storage has the data (see juju storage), juju \
             attach-storage {unit} ID instead, which keeps the last writes too; with only a snapshot, juju \
             attach-resource {application} snapshot=FILE.gz, then {remedy}",
+        short: "All data of the cluster is lost, and must be restored from storage or a backup",
         meaning: "The application has run a cluster before, but no unit has that cluster's data.",
         remedy: "[Restore from the backup store or from a \
             snapshot](../how-to/restore.md#when-all-data-is-lost). If `juju storage` lists detached storage \
@@ -117,6 +138,7 @@ reasons! {
     RestoreUnderWay { unit: UnitName = "etcd/0", remedy: Advice }
         Waiting: "Waiting for the restore on {unit}: the cluster accepts no writes until the restore has \
             finished; {remedy}",
+        short: "Waiting for the restore on {unit}, which blocks writes",
         meaning: "The named unit has fenced the cluster (blocked writes with an alarm), so that the restore \
             cannot discard a write that was acknowledged in the meantime.",
         remedy: "No action is needed. If the action was killed, that unit's next hook will finish the \
@@ -125,11 +147,14 @@ reasons! {
     RestoreInterrupted { why: String, kept: String }
         Blocked: "A restore was interrupted and the previous data cannot be put back: {why}; check the disk \
             and the next hook will retry; the previous data is in {kept}",
+        short: "A restore was interrupted and the previous data cannot be put back",
+        next: "check the disk, and run the health action",
         meaning: "etcd stays stopped. The status gives the cause and the location of the previous data.",
         remedy: "Check the disk. The charm retries in every hook.";
     RecoveryInterrupted { step: String, why: String, kept: String }
         Blocked: "recover-quorum was interrupted: {step}: {why}; fix the cause and the next hook will retry; \
             the previous data is in {kept}",
+        short: "recover-quorum was interrupted, and etcd stays stopped",
         meaning: "The recovery can be neither finished nor rolled back. etcd stays stopped.",
         remedy: "Fix the cause. The charm retries in every hook.";
     NoSpace
@@ -139,11 +164,15 @@ reasons! {
     Corrupt { remedy: Advice = "juju run etcd/0 checkup --wait=30m" }
         Blocked: "CORRUPT alarm: members disagree about the data; to find out which member has diverged: \
             {remedy}",
+        short: "CORRUPT alarm: members disagree about the data",
+        next: "run the checkup action to find the diverged member",
         meaning: "etcd's own corruption check has stopped all writes. The alarm does not reliably identify \
             the diverged member.",
         remedy: "[Compare the members](../how-to/replace-a-lost-machine.md#a-member-with-diverged-data).";
     Diverged { who: String = "etcd/1", remedy: Advice = "juju run etcd/1 replace-data --wait=30m" }
         Blocked: "The data of {who} differs from the majority's: {remedy}",
+        short: "The data of {who} differs from the majority's"
+            | "The data of some members differs from the majority's",
         meaning: "The named member has diverged: it returns wrong data to its clients, and is not used for \
             backups. The charm does not restart any member until this is fixed. If the diverged member is \
             the raft leader, no unit can join either.",
@@ -151,13 +180,20 @@ reasons! {
             data](../how-to/replace-a-lost-machine.md#a-member-with-diverged-data).";
     Unverified { why: String, remedy: Advice = "juju run etcd/0 checkup --wait=30m" }
         Blocked: "etcd reported a data inconsistency at startup, and no comparison has cleared it: {why}; {remedy}",
+        short: "etcd reported a data inconsistency at startup, and no comparison has cleared it",
         meaning: "This member or another one may have diverged, and the charm has not yet been able to rule \
             that out. It compares the members' data again in every hook.",
         remedy: "Make sure that all members are up and run the same version of etcd, so that they can be \
             [compared](../how-to/replace-a-lost-machine.md#a-member-with-diverged-data).";
     NoMajority { remedy: Advice = "save a snapshot of each unit, and run replace-data force=true on a unit whose data you want to discard" }
         Blocked: "The members' data differs, and no majority agrees: {remedy}",
+        short: "The members' data differs, and no majority agrees",
         meaning: "The charm cannot tell which member's data is correct, so it does not choose.",
         remedy: "[Choose which data to \
             keep](../how-to/replace-a-lost-machine.md#a-member-with-diverged-data).";
+}
+
+fn without_quorum(known: KnownPeers, cause: &Short) -> Short {
+    let opening = format!("UnHealthy with {known}: no quorum");
+    cause.prefixed(&format!("{opening}; ")).or(opening)
 }

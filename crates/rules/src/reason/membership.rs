@@ -3,6 +3,7 @@
 use etcd_charm_ports::etcd::Version;
 use etcd_charm_ports::juju::UnitName;
 
+use super::Short;
 use super::table::reasons;
 use crate::remedy::Advice;
 
@@ -26,6 +27,7 @@ reasons! {
     NoPeerRelation
         Waiting: "Waiting for the peer relation: it is needed to identify the owner of the etcd that is \
             already on this machine",
+        short: "Waiting for the peer relation",
         meaning: "The unit is new, but its machine already has etcd data or is running etcd. Until the peer \
             relation is available, the charm cannot tell who owns them, so it changes nothing.",
         remedy: "No action is needed. The next hook will continue.";
@@ -35,6 +37,8 @@ reasons! {
         remedy: "No action is needed. If the named unit is permanently lost, remove it.";
     AwaitsLeavingFounder { unit: UnitName = "etcd/0", remedy: Advice }
         Waiting: "Waiting for {unit}, which was to start the cluster and is being removed; {remedy}",
+        short: "Waiting for {unit}, which was to start the cluster and is being removed"
+            | "Waiting for {unit}, which is being removed",
         meaning: "The named unit may already have started a cluster, so no other unit will start one until \
             that unit has been removed.",
         remedy: "No action is needed. If that unit's machine is lost, run the command in the status.";
@@ -47,10 +51,16 @@ reasons! {
             is lost.";
     AwaitsSickLearner { who: String = "etcd1 (10.0.0.2)", why: String = "unreachable", remedy: Advice }
         Waiting: "Joining: another unit joins first: {who} {why}; {remedy}",
+        short: "Joining: another unit joins first, but {who} is unhealthy"
+            | "Joining: another unit joins first, but is unhealthy",
         meaning: "Units join one at a time, and the named unit has stopped partway through joining.",
         remedy: "Start that machine, or remove its unit.";
-    OtherHasNotJoined { waits: String = "Waiting to restart etcd: etcd/2 (10.0.0.3) has not started", remedy: Advice = "see the status of etcd/2" }
+    OtherHasNotJoined {
+        waits: String = "Waiting to restart etcd: etcd/2 (10.0.0.3) has not started",
+        remedy: Advice = "see the status of etcd/2", summary: Short
+    }
         Waiting: "{waits}; a unit is still joining: {remedy}",
+        short_from: summary.clone(),
         meaning: "No member restarts or upgrades while a joining member is not responding.",
         remedy: "No action is needed. If the status persists, start that machine, or remove its unit.";
     NoAddressToJoin
@@ -64,6 +74,7 @@ reasons! {
         remedy: "No action is needed. If the status persists, check the other units' statuses.";
     AwaitsRestoredCluster { why: &'static str = "has not published its address yet", remedy: Advice }
         Waiting: "Joining: the restored cluster {why}; {remedy}",
+        short: "Joining: the restored cluster {why}" | "Joining: the restored cluster is not available yet",
         meaning: "A snapshot was restored on another unit. This unit's member belongs to the previous \
             cluster. It stays stopped and keeps its data until the restored cluster responds.",
         remedy: "No action is needed. If the unit that ran the restore is permanently lost, run `restore` on \
@@ -71,31 +82,38 @@ reasons! {
     AddressTaken { who: String = "etcd1" }
         Waiting: "Joining: the cluster has {who} at this unit's address: give that unit its own address, or \
             remove it",
+        short: "Joining: the cluster has {who} at this unit's address",
         meaning: "This unit's address previously belonged to another unit, whose member is still registered \
             with it.",
         remedy: "Give that unit its own address, or remove it.";
     AwaitsUpgrade { installed: Version = "3.6.16", why: String = "etcd/0 still runs 3.5.33" }
         Waiting: "Joining: etcd {installed} cannot join: {why}",
+        short: "Joining: etcd {installed} cannot join until all members are upgraded",
         meaning: "The other members' write-ahead logs may still contain v2 records, which prevent etcd 3.6 \
             and 3.7 from starting.",
         remedy: "No action is needed. The unit will join once all members have upgraded.";
     AwaitsVersions { installed: Version = "3.5.33", why: String }
         Waiting: "etcd {installed} cannot join: {why}",
+        short: "etcd {installed} cannot join until the members' versions are known",
         meaning: "No other unit has published its version yet.",
         remedy: "No action is needed. If the status persists, check the other units' statuses.";
     WrongVersion { installed: Version = "3.4.23", why: String = "the members run 3.5", remedy: String }
         Blocked: "etcd {installed} cannot join: {why}: {remedy}",
+        short: "etcd {installed} cannot join: {why}"
+            | "etcd {installed} cannot join members of another version",
         meaning: "A new member must not run an older version than the other members, and can be at most one \
             minor version ahead.",
         remedy: "Set the channel given in the status.";
     NotAccepted { sick: Advice }
         Blocked: "Joining: the cluster accepts no new member yet: {sick}",
+        short: "Joining: the cluster accepts no new member while one is unhealthy",
         meaning: "etcd refuses to add a member to a three-member cluster while one member is down. Before \
             3.5.30 and 3.6.11, it also refuses in larger clusters.",
         remedy: "Start the machine that the status names, or [replace \
             it](../how-to/replace-a-lost-machine.md). This unit will then join.";
     Joining { cause: Advice }
         Waiting: "Joining: {cause}",
+        short: "Joining: the cluster is unreachable, or has not accepted this member yet",
         meaning: "The cluster is not responding, or does not accept this member yet.",
         remedy: "See the cause in the status.";
     OtherLeaves { name: String = "etcd1" }
@@ -106,6 +124,7 @@ reasons! {
         who: String = "etcd2 (10.0.0.3)", why: String = "unreachable", remedy: Advice
     }
         Blocked: "{who} {why} and being removed; {remedy}",
+        short: "{who} is unhealthy and being removed" | "A member is unhealthy and being removed",
         meaning: "The named unit cannot remove its own member. The leader will remove the member once the \
             other members have a quorum without it.",
         remedy: "If the machine is lost, run the command in the status.";
@@ -119,6 +138,7 @@ reasons! {
         remedy: "No action is needed.";
     StillNeeded { why: Advice }
         Waiting: "Leaving: {why}",
+        short: "Leaving: the cluster still needs this unit's member or its data",
         meaning: "The other members need this member for a quorum, too few of the remaining units have \
             joined, or clients know only the addresses of departing members. \
             `etcd/1 holds the lock` means that the named unit is restarting or upgrading. This unit \

@@ -6,13 +6,23 @@ use super::*;
 pub(super) struct Row {
     pub kind: StatusKind,
     pub message: String,
+    pub short: Option<Short>,
+    /// One of the fields provides the short form.
+    pub has_short_from: bool,
     pub meaning: &'static str,
     pub remedy: &'static str,
 }
 
+/// Chooses the value of a field, given its name and its example.
+pub(super) type FieldValue = fn(&str, &str) -> String;
+
+pub(super) fn example(_field: &str, example: &str) -> String {
+    example.to_owned()
+}
+
 /// A row of a table for each reason, with its message between `before` and `after`.
 fn framed(before: &str, rows: Vec<Row>, after: &str) -> String {
-    let line = |Row { kind, message, meaning, remedy }: &Row| {
+    let line = |Row { kind, message, meaning, remedy, .. }: &Row| {
         let status = format!("{kind}: `{before}{message}{after}`");
         let cells = [status.as_str(), meaning, remedy].map(|cell| cell.replace('|', "\\|"));
         format!("| {} |", cells.join(" | "))
@@ -20,26 +30,26 @@ fn framed(before: &str, rows: Vec<Row>, after: &str) -> String {
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-pub(super) fn page() -> String {
+fn page() -> String {
     let lines = |rows| framed("", rows, "");
     let healthy = Reason::Healthy { voters: 3, warnings: vec![] };
     format!(
         include_str!("page.md.in"),
         head = "| status | meaning | what to do |\n| --- | --- | --- |",
-        health = lines(HealthReason::rows()),
-        data = lines(DataReason::rows()),
-        start = lines(StartReason::rows()),
-        membership = lines(MembershipReason::rows()),
-        pauses = lines(PauseReason::rows()),
-        certificates = lines(CertificateReason::rows()),
-        options = lines(OptionReason::rows()),
-        versions = lines(VersionReason::rows()),
-        obstacles = framed("channel 3.6/stable: ", Obstacle::rows(), ""),
+        health = lines(HealthReason::rows(example)),
+        data = lines(DataReason::rows(example)),
+        start = lines(StartReason::rows(example)),
+        membership = lines(MembershipReason::rows(example)),
+        pauses = lines(PauseReason::rows(example)),
+        certificates = lines(CertificateReason::rows(example)),
+        options = lines(OptionReason::rows(example)),
+        versions = lines(VersionReason::rows(example)),
+        obstacles = framed("channel 3.6/stable: ", Obstacle::rows(example), ""),
         healthy = healthy,
-        warnings = framed("(", Warning::rows(), ")"),
-        backups = framed("(backups: ", BackupTrouble::rows(), ")"),
-        access = framed("(access: ", AccessTrouble::rows(), ")"),
-        steps = lines(StepReason::rows()),
+        warnings = framed("(", Warning::rows(example), ")"),
+        backups = framed("(backups: ", BackupTrouble::rows(example), ")"),
+        access = framed("(access: ", AccessTrouble::rows(example), ")"),
+        steps = lines(StepReason::rows(example)),
     )
 }
 

@@ -11,15 +11,19 @@ reasons! {
 
     Paused { unit: UnitName = "etcd/1", remedy: Advice = "juju run etcd/1 resume" }
         Maintenance: "{unit} is paused; to start its member again: {remedy}",
+        short: "{unit} is paused",
         meaning: "The `pause` action or an Ubuntu upgrade has stopped this member, and it stays stopped \
             until it is resumed.",
         remedy: "[Resume the unit](../how-to/reboot.md) when the work on its machine is done.";
     AwaitsResume { step: String = "Restarting etcd", unit: UnitName = "etcd/1", remedy: Advice = "juju run etcd/1 resume" }
         Waiting: "Waiting for {unit}, which is paused (next step: {step}): {remedy}",
+        short: "Waiting for {unit}, which is paused",
+        next: "{remedy}",
         meaning: "Routine restarts and new members wait while another member is paused.",
         remedy: "Resume the paused unit. This unit will then continue automatically.";
     NoQuorum { unit: UnitName = "etcd/1", remedy: Advice = "juju run etcd/1 resume" }
         Blocked: "UnHealthy: no quorum while {unit} is paused; {remedy}",
+        short: "UnHealthy: no quorum while {unit} is paused",
         meaning: "A pause was forced, or another member failed during the pause. The cluster cannot serve \
             writes or linearizable reads.",
         remedy: "Resume the paused unit, which still has its data. If its machine is unreachable, the status \

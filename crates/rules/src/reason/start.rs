@@ -11,6 +11,7 @@ reasons! {
 
     NotInstalled { error: String, hint: &'static str = "if the store needs a proxy, set snap_proxy; " }
         Blocked: "Cannot install etcd: {error}; {hint}the next hook will retry",
+        short: "Cannot install etcd: {error}" | "Cannot install etcd from its snap or release",
         meaning: "etcd could not be installed from the snap store or from the attached resource. The status \
             gives the cause.",
         remedy: "Fix the cause. The charm retries in every hook.";
@@ -25,6 +26,8 @@ reasons! {
     StrayPackage { unit: UnitName = "etcd/0" }
         Blocked: "Debian's etcd is installed beside this unit's own, and may take its ports; remove the package: juju \
             exec --unit {unit} -- apt-get remove -y etcd-server",
+        short: "Debian's etcd is installed beside this unit's own, and may take its ports",
+        next: "remove the etcd-server package",
         meaning: "The Debian package was installed on a unit that already had a member. The package's \
             database is not the cluster's database, and `snap-upgrade` refuses to migrate it. The charm \
             changes nothing on this unit until the package is removed.",
@@ -32,12 +35,16 @@ reasons! {
     SnapNotMounted { revision: String = "231", unit: UnitName = "etcd/0" }
         Blocked: "The etcd snap (revision {revision}) is not mounted: juju exec --unit {unit} -- systemctl \
             restart snap-etcd-{revision}.mount",
+        short: "The etcd snap (revision {revision}) is not mounted",
+        next: "restart snap-etcd-{revision}.mount on this unit",
         meaning: "The charm waited for the snap to be mounted, which can take a moment after a boot, but the \
             mount did not appear.",
         remedy: "Run the command in the status. If the mount fails, the command shows why.";
     SnapDisabled { unit: UnitName = "etcd/0" }
         Blocked: "The etcd snap is disabled, or snapd is changing it: see juju exec --unit {unit} -- snap \
             changes etcd, and enable it with juju exec --unit {unit} -- snap enable etcd",
+        short: "The etcd snap is disabled, or snapd is changing it",
+        next: "see snap changes etcd on this unit",
         meaning: "No revision of the snap is active. The charm does not install anything over it.",
         remedy: "Run the commands in the status.";
     EarlierUpgrade
@@ -47,6 +54,8 @@ reasons! {
         remedy: "No action is needed. The next hook will move the unfinished upgrade aside.";
     SnapUnknown { cause: String }
         Blocked: "Cannot tell whether etcd is installed: {cause}: see snap list etcd on this unit",
+        short: "Cannot tell whether etcd is installed",
+        next: "see snap list etcd on this unit",
         meaning: "snapd is not responding, or its response cannot be read.",
         remedy: "Run `snap list etcd` on the unit.";
     VersionUnknown
@@ -61,6 +70,7 @@ reasons! {
         remedy: "No action is needed. The next hook will continue.";
     Starting { says: String }
         Waiting: "Waiting for etcd to start: {says}",
+        short: "Waiting for etcd to start",
         meaning: "etcd was started but is not responding yet. After a few seconds, the status shows etcd's \
             last log message.",
         remedy: "Run `journalctl -u snap.etcd.etcd` on the unit (with `bin-source`, use `-u etcd-release`).";
@@ -68,11 +78,13 @@ reasons! {
         minutes: u64 = "12", says: String, remedy: Advice = "see juju exec --unit etcd/0 -- journalctl …"
     }
         Blocked: "etcd was started {minutes} min ago and does not answer: {says}; {remedy}",
+        short: "etcd was started {minutes} min ago and does not answer",
         meaning: "etcd has been unresponsive for longer than it should need to read its database. The status \
             includes its last log message.",
         remedy: "Run the command in the status.";
     Failing { words: String, remedy: Advice = "see juju exec --unit etcd/0 -- journalctl …" }
         Blocked: "etcd does not start: {words}; {remedy}",
+        short: "etcd does not start: {words}" | "etcd does not start: {words:.60}…" | "etcd does not start",
         meaning: "etcd keeps exiting, or systemd does not start it. The status includes etcd's last log \
             message. systemd keeps retrying, so etcd will start once the cause is fixed.",
         remedy: "Fix the cause given in the status. The command in the status shows more of the log. If the \
@@ -84,6 +96,7 @@ reasons! {
         remedy: Advice = "see juju exec --unit etcd/0 -- journalctl …"
     }
         Blocked: "etcd does not start: {words} ({why}); {remedy}",
+        short: "etcd does not start after a change of its version",
         meaning: "An upgrade failed and cannot be rolled back safely, because the cluster has already \
             switched to the new version or the charm cannot tell whether it has. All data is still there.",
         remedy: "If other members are serving, replace this unit. Otherwise restore into a new application, \

@@ -1,5 +1,6 @@
 //! The reasons that belong to no topic: a step is in progress, or was abandoned.
 
+use super::Short;
 use super::table::reasons;
 
 reasons! {
@@ -12,14 +13,16 @@ reasons! {
             the snap are shown immediately. Any other step is shown after ten seconds. Right after a boot, \
             snapd alone may need a minute.",
         remedy: "No action is needed.";
-    Pending { what: String }
+    Pending { what: String, summary: Short }
         Waiting: "{what}",
+        short_from: summary.clone(),
         meaning: "A running hook has been waiting for more than three seconds. The message is either the \
             error of a step that the hook is retrying, or the status from this page that the hook will set \
             if the wait times out.",
         remedy: "Wait until the hook has finished.";
     GivenUp { step: String = "Restarting etcd", why: String }
         Waiting: "{step}: {why}",
+        short: "{step}: this step has not succeeded yet" | "A step has not succeeded yet",
         meaning: "The step named at the start of the message has failed, or has had no effect, twice in a \
             row. This can be any step.",
         remedy: "Fix the error. The charm retries in every hook.";

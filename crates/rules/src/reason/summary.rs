@@ -1,53 +1,105 @@
-//! The summary of a status that is too long for the table of `juju status`. A summary gives the most urgent problem,
-//! counts the others, and refers to the `health` action, which prints the full status.
+//! The summary of a status that is too long for the table of `juju status`: the most urgent problem, its next step,
+//! and the number of other problems.
 //!
-//! Invariant: a summary shows either all of a problem's instructions or none, so that no command is cut or separated
-//! from its condition.
+//! Invariant: a summary consists of whole phrases that were written for it. This module only chooses among them.
 
 #[cfg(test)]
 mod tests;
 
-use std::fmt::Display;
-
 use etcd_charm_ports::juju::{Status, one_line};
 
-use super::{Reason, StepReason};
+use super::{KnownPeers, Reason, StepReason};
 
-const NEXT_STEP: &str = "; run the health action here";
-const ELLIPSIS: &str = "…";
-/// A longer word, such as a URL, may be cut in the middle. Unit names are shorter.
-const WORD_BYTES_MAX: usize = 45;
+/// The next steps for a problem whose own does not fit, or is safe only under conditions.
+const SEE_HEALTH: [&str; 2] = ["run the health action here", "run the health action"];
+/// Stands in for a problem whose names are too long even for its shortest form.
+const LAST_RESORT: &str = "see the health action for details";
 
-/// A clause that begins with one of these words is an instruction, or the condition of one.
-const INSTRUCTION_STARTS: &str = "add attach bring check correct delete detach enlarge fix free give if in lower make \
-    migrate mount move on once plan reinstall remove replace reset save see set start stop to unmount upgrade";
-/// A clause that contains one of these words may contain a command.
-const COMMAND_WORDS: [&str; 5] = ["run", "juju", "etcdctl", "systemctl", "journalctl"];
+/// The short form of a status or a warning.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Short {
+    /// Complete phrases for the cause, the most informative first. The last one must fit even with long names.
+    causes: Vec<String>,
+    /// A step that is safe without any condition.
+    next_step: Option<String>,
+}
+
+impl Short {
+    /// A short form that refers to the `health` action.
+    pub(crate) fn new(cause: impl Into<String>) -> Short {
+        Short { causes: vec![cause.into()], next_step: None }
+    }
+
+    /// Adds a phrase to use if the earlier ones do not fit.
+    pub(crate) fn or(mut self, cause: impl Into<String>) -> Short {
+        self.causes.push(cause.into());
+        self
+    }
+
+    /// Sets the next step.
+    pub(crate) fn then(mut self, next_step: impl Into<String>) -> Short {
+        self.next_step = Some(next_step.into());
+        self
+    }
+
+    /// Puts the opening words of a status before each phrase.
+    pub(crate) fn prefixed(&self, opening: &str) -> Short {
+        let causes = self.causes.iter().map(|cause| format!("{opening}{cause}")).collect();
+        Short { causes, next_step: self.next_step.clone() }
+    }
+
+    /// Each cause with each next step, in order of preference.
+    fn candidates(&self) -> impl Iterator<Item = String> {
+        self.causes.iter().flat_map(|cause| {
+            let steps = self.next_step.as_deref().into_iter().chain(SEE_HEALTH);
+            steps.map(move |step| format!("{cause}; {step}"))
+        })
+    }
+}
+
+/// The words around a problem in a summary.
+struct Frame {
+    before: String,
+    after: String,
+}
+
+impl Frame {
+    fn of(reason: &Reason) -> Frame {
+        let others = match problem_count(reason) {
+            0 | 1 => String::new(),
+            count => format!(" (+{} more)", count - 1),
+        };
+        let Reason::Healthy { voters, .. } = reason.first() else {
+            return Frame { before: String::new(), after: others };
+        };
+        Frame { before: format!("Healthy with {} (", KnownPeers(*voters)), after: format!("){others}") }
+    }
+
+    fn around(&self, problem: &str) -> String {
+        one_line(&format!("{}{problem}{}", self.before, self.after), usize::MAX)
+    }
+
+    /// The problem's full message if that fits, and otherwise the best of its short forms that does.
+    fn fit(&self, message: String, short: &Short) -> Option<String> {
+        let mut lines = [message].into_iter().chain(short.candidates()).map(|text| self.around(&text));
+        lines.find(|line| line.len() <= Status::SUMMARY_BYTES)
+    }
+}
 
 /// `None` if the table can show the full message, or if the message only reports progress.
 pub(super) fn of(reason: &Reason) -> Option<String> {
     let is_progress = matches!(reason, Reason::Step(StepReason::InProgress { .. }));
-    if is_progress || line(reason).len() <= Status::TABLE_BYTES {
+    if is_progress || one_line(&reason.to_string(), usize::MAX).len() <= Status::TABLE_BYTES {
         return None;
     }
-    let ending = match problem_count(reason) {
-        0 | 1 => NEXT_STEP.to_owned(),
-        count => format!(" (+{} more){NEXT_STEP}", count - 1),
-    };
-    let limit = Status::SUMMARY_BYTES - ending.len();
-    let beginning = match reason.first() {
-        Reason::Healthy { voters, warnings } => {
-            let healthy = Reason::Healthy { voters: *voters, warnings: Vec::new() }.to_string();
-            let warning = shortened(&line(warnings.first()?), limit - healthy.len() - " ()".len());
-            format!("{healthy} ({warning})")
+    let frame = Frame::of(reason);
+    let fitting = match reason.first() {
+        Reason::Healthy { warnings, .. } => {
+            warnings.first().and_then(|warning| frame.fit(warning.to_string(), &warning.short()))
         }
-        first => shortened(&line(first), limit),
+        first => frame.fit(first.to_string(), &first.short()),
     };
-    Some(beginning + &ending)
-}
-
-fn line(message: &impl Display) -> String {
-    one_line(&message.to_string(), usize::MAX)
+    Some(fitting.unwrap_or_else(|| frame.around(LAST_RESORT)))
 }
 
 fn problem_count(reason: &Reason) -> usize {
@@ -55,47 +107,5 @@ fn problem_count(reason: &Reason) -> usize {
         Reason::Healthy { warnings, .. } => warnings.len(),
         Reason::Both(first, second) => problem_count(first) + problem_count(second),
         _ => 1,
-    }
-}
-
-/// The whole message if it has at most `limit` bytes, and otherwise as much of its problem as fits.
-fn shortened(message: &str, limit: usize) -> String {
-    if message.len() <= limit {
-        return message.to_owned();
-    }
-    let problem = problem(message);
-    if problem.len() <= limit {
-        return without_open_parenthesis(&problem).to_owned();
-    }
-    let kept = without_open_parenthesis(first_words(&problem, limit - ELLIPSIS.len()));
-    format!("{}{ELLIPSIS}", kept.trim_end_matches([':', ',']))
-}
-
-/// The part of a message before its instructions, which follow a semicolon, a period or a colon.
-fn problem(message: &str) -> String {
-    let end = ["; ", ". "].iter().filter_map(|separator| message.find(separator)).min();
-    let mut clauses = message[..end.unwrap_or(message.len())].split(": ");
-    let mut kept = Vec::from_iter(clauses.next());
-    kept.extend(clauses.take_while(|clause| !is_instruction(clause)));
-    kept.join(": ")
-}
-
-fn is_instruction(clause: &str) -> bool {
-    let words = Vec::from_iter(clause.split([' ', '(']));
-    INSTRUCTION_STARTS.split(' ').any(|start| words.first() == Some(&start))
-        || COMMAND_WORDS.iter().any(|word| words.contains(word))
-}
-
-fn first_words(text: &str, limit: usize) -> &str {
-    let (kept, rest) = text.split_at(text.floor_char_boundary(limit));
-    let Some((words, partial)) = kept.rsplit_once(' ') else { return kept };
-    let missing = rest.find(' ').unwrap_or(rest.len());
-    if missing == 0 || partial.len() + missing > WORD_BYTES_MAX { kept } else { words }
-}
-
-fn without_open_parenthesis(text: &str) -> &str {
-    match text.rsplit_once(" (") {
-        Some((before, inside)) if !inside.contains(')') => before,
-        _ => text,
     }
 }

@@ -4,6 +4,9 @@
 ///
 /// - its fields; `= "etcd/0"` is the example that the page shows, which otherwise has `…` there;
 /// - its state and its message, a format string that uses those fields;
+/// - if the message can be too long for the table of `juju status`, its [`Short`](super::Short) form. That is either
+///   `short`, with alternative format strings for the cause and an optional `next` step, or `short_from`, an expression
+///   for a cause that one of the fields describes;
 /// - its `meaning` and `remedy`, in Markdown; links are relative to the page.
 macro_rules! reasons {
     (
@@ -11,7 +14,10 @@ macro_rules! reasons {
         pub enum $name:ident;
         $(
             $variant:ident $({ $($field:ident: $type:ty $(= $example:literal)?),+ })?
-                $kind:ident: $message:literal, meaning: $meaning:literal, remedy: $remedy:literal;
+                $kind:ident: $message:literal,
+                $(short: $cause:literal $(| $shorter:literal)*, $(next: $next:literal,)?)?
+                $(short_from: $short:expr,)?
+                meaning: $meaning:literal, remedy: $remedy:literal;
         )+
     ) => {
         $(#[$doc])+
@@ -21,7 +27,18 @@ macro_rules! reasons {
             $(#[doc = concat!("`", $message, "`: ", $meaning)] $variant $({ $($field: $type),+ })?,)+
         }
 
+        #[allow(unused_variables, reason = "the message and the short form each use only some fields")]
         impl $name {
+            /// The form for the table of `juju status`.
+            pub fn short(&self) -> super::Short {
+                let written = match self {
+                    $(Self::$variant $({ $($field),+ })? => None
+                        $(.or(Some(super::table::short!($cause $(| $shorter)* $(, $next)?))))?
+                        $(.or(Some($short)))?,)+
+                };
+                written.unwrap_or_else(|| super::Short::new(self.to_string()))
+            }
+
             /// The state of a unit that shows this.
             pub fn kind(&self) -> etcd_charm_ports::juju::StatusKind {
                 match self {
@@ -38,15 +55,18 @@ macro_rules! reasons {
             }
 
             #[cfg(test)]
-            pub(super) fn rows() -> Vec<super::page::Row> {
+            pub(super) fn rows(value: super::page::FieldValue) -> Vec<super::page::Row> {
                 vec![$({
-                    $($(let $field = [$($example,)? "…"][0];)+)?
+                    $($(let $field = value(stringify!($field), [$($example,)? "…"][0]);)+)?
                     let (kind, message) = (etcd_charm_ports::juju::StatusKind::$kind, format!($message));
-                    super::page::Row { kind, message, meaning: $meaning, remedy: $remedy }
+                    let short = None $(.or(Some(super::table::short!($cause $(| $shorter)* $(, $next)?))))?;
+                    let has_short_from = !stringify!($($short)?).is_empty();
+                    super::page::Row { kind, message, short, has_short_from, meaning: $meaning, remedy: $remedy }
                 }),+]
             }
         }
 
+        #[allow(unused_variables, reason = "a field may be only for the short form")]
         impl std::fmt::Display for $name {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 match self {
@@ -57,4 +77,11 @@ macro_rules! reasons {
     };
 }
 
-pub(super) use reasons;
+/// The [`Short`](super::Short) form with these format strings.
+macro_rules! short {
+    ($cause:literal $(| $shorter:literal)* $(, $next:literal)?) => {
+        super::Short::new(format!($cause)) $(.or(format!($shorter)))* $(.then(format!($next)))?
+    };
+}
+
+pub(super) use {reasons, short};

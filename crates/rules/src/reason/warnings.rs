@@ -3,7 +3,7 @@
 use etcd_charm_ports::etcd::Minor;
 
 use super::table::reasons;
-use super::{AccessTrouble, BackupTrouble};
+use super::{AccessTrouble, BackupTrouble, Short};
 use crate::world::Unread;
 
 reasons! {
@@ -12,15 +12,19 @@ reasons! {
 
     Paused { units: String = "etcd/1" }
         Active: "paused: {units}",
+        short: "paused: several units",
         meaning: "The other members are serving, but the cluster can tolerate fewer failures.",
         remedy: "[Resume that unit](../how-to/reboot.md) when the work on its machine is done.";
     InMaintenance { unit: String = "etcd/1" }
         Active: "{unit} is down for maintenance",
+        short: "a member is down for maintenance",
         meaning: "That unit is defragmenting its member. The other members are serving, but the cluster can \
             tolerate fewer failures.",
         remedy: "Wait. The warning clears at the first `update-status` after the member is back.";
     Crashing { count: u32 = "6", how: String = ", killed by SIGKILL, possibly because the machine ran out of memory", service: &'static str = "snap.etcd.etcd" }
         Active: "etcd has exited {count} times, most recently within the last hour{how}: see journalctl -u {service}",
+        short: "etcd has exited {count} times",
+        next: "see journalctl -u {service}",
         meaning: "etcd is serving, but systemd has had to restart it repeatedly. The warning clears after an \
             hour without an exit.",
         remedy: "Find the cause in the log. If etcd was killed by SIGKILL, look for the OOM killer in \
@@ -31,28 +35,36 @@ reasons! {
         remedy: "Disable `bind_with_insecure_http` as soon as you can.";
     Filling { percent: u64 = "85" }
         Active: "database at {percent}% of its quota: run the maintain action, or raise quota_backend_bytes",
+        short: "database at {percent}% of its quota",
+        next: "compact it, or raise quota_backend_bytes",
         meaning: "etcd is healthy, but will reject writes when the database reaches 100% of its quota.",
         remedy: "[Free space or raise the quota](../how-to/full-database.md).";
     NoAutoCompaction
         Active: "set auto_compaction_retention=1h too, unless a client compacts, as Kubernetes does",
+        short: "auto_compaction_retention is not set",
         meaning: "This warning accompanies the previous one. Unless old revisions are compacted, the \
             database will fill up again after `maintain`.",
         remedy: "Run the `checkup` action to see whether Kubernetes compacts the database. If it does not, \
             set the option.";
     DiskFilling { left: String = "310 MiB", role: &'static str = "data" }
         Active: "only {left} free on etcd's {role} disk: delete files that are not etcd's, or enlarge it",
+        short: "only {left} free on etcd's {role} disk",
+        next: "delete other files, or enlarge it",
         meaning: "etcd is healthy, but the disk's free space or free inodes are below [the \
             reserve](alerts.md#etcddiskfilling). etcd will exit if it cannot create its next write-ahead log \
             file.",
         remedy: "Delete other files from the disk, run the `remove-old-data` action, or enlarge the disk.";
     WalFillsDisk { left: String = "220 MiB", role: &'static str = "data", mib: u64 = "673" }
         Active: "only {left} free on etcd's {role} disk: lower snapshot_count to shrink the {mib} MiB WAL",
+        short: "only {left} free on etcd's {role} disk",
+        next: "lower snapshot_count to shrink the WAL",
         meaning: "etcd is healthy, but its disk is filling, and its write-ahead log (WAL) is unusually large. \
             etcd keeps every write in the log until its next raft snapshot.",
         remedy: "[Lower `snapshot_count`](../how-to/slow-cluster.md#memory-and-the-write-ahead-log), or enlarge \
             the disk. Never delete the log's files.";
     NotGrown { id: String = "data/0", why: String = "cannot grow the file system: …" }
         Active: "the added space of {id} is unused: {why}",
+        short: "the added space of {id} is unused",
         meaning: "etcd is healthy. The storage was enlarged, but `resize2fs` failed, as it does in most \
             containers.",
         remedy: "Fix the cause, or grow the file system from the container's host. The charm retries at \
@@ -64,12 +76,15 @@ reasons! {
             CA](../how-to/certificates.md#switch-to-another-ca).";
     RequestOpen { authority: String = "manual-tls-certificates", since: String = "2027-03-01" }
         Active: "{authority} has yet to sign a certificate request of {since}",
+        short: "{authority} has yet to sign a certificate request" | "a certificate request is not signed yet",
         meaning: "etcd is healthy. The certificate request was made on the date in the status. The current \
             certificate stays in use until the new one is signed.",
         remedy: "[Get the request signed](../how-to/certificates.md#renewal).";
     CaRenewed { authority: String = "vault", until: String = "2027-03-14 09:30:00 UTC" }
         Active: "{authority} has a new CA, and new certificates wait until {until}: run package-client-credentials \
             again before then",
+        short: "{authority} has a new CA, so clients need new credentials"
+            | "clients need credentials for a new CA",
         meaning: "etcd is healthy. This member keeps its old certificate for a grace period, because client \
             credentials that were generated earlier trust only the old CA. New names in `extra_sans` are \
             not added until the grace period ends.",
@@ -78,6 +93,7 @@ reasons! {
             period early, set `ca_change_delay=0`.";
     CaChanges { changes: String = "the server CA will be rotated on 2033-08-27" }
         Active: "{changes}: plan to restart clients and to generate new credentials for them",
+        short: "{changes}" | "a CA will be rotated soon",
         meaning: "etcd is healthy. The charm rotates its own CAs after six years and eight months, and \
             shows this warning 90 days in advance. During the rotation, related applications get the time \
             set in `ca_change_delay` to load their new files. Credentials from `package-client-credentials` \
@@ -85,16 +101,19 @@ reasons! {
         remedy: "[Prepare for the rotation](alerts.md#etcdcachangecoming).";
     RequestRejected { who: String = "prometheus", endpoint: &'static str = "prometheus", reason: String }
         Active: "{who} rejected the {endpoint} request: {reason}",
+        short: "{who} rejected the {endpoint} request" | "the {endpoint} request was rejected",
         meaning: "etcd is healthy, but Prometheus rejected the scrape job or Grafana rejected the dashboard. \
             The status includes the reason that the other charm gave.",
         remedy: "Fix the cause given in the status.";
     ClientCertificate { name: String = "my-app-db-7", why: String }
         Active: "client certificate for {name} cannot be used: {why}",
+        short: "client certificate for {name} cannot be used" | "client certificate cannot be used",
         meaning: "The certificate provider's response is unusable. The application keeps using another \
             certificate, which works.",
         remedy: "Fix the certificate provider.";
     RelationUnread { unread: Unread = "relation db:7 cannot be read: permission denied; …" }
         Active: "{unread}",
+        short_from: Short::new(format!("relation {} cannot be read", unread.relation)),
         meaning: "Juju still lists the relation but returns no data for it, as happens after `juju \
             remove-saas --force`. The application on that relation keeps what it already has, and all other \
             applications are served as usual.",
@@ -102,6 +121,8 @@ reasons! {
             agent.";
     Healed { at: String }
         Active: "this unit's data was damaged and its member replaced at {at}: check the disk",
+        short: "this unit's data was damaged and its member replaced",
+        next: "check the disk",
         meaning: "The write-ahead log or the database was damaged, and the unit has rejoined the cluster as \
             a new member. The warning is shown for a day.",
         remedy: "Check the disk. See [a member with damaged \
@@ -109,6 +130,8 @@ reasons! {
     KeptCopies { mib: u64 = "3072", percent: u64 = "11" }
         Active: "copies of earlier data take {mib} MiB, {percent}% of the disk: run the remove-old-data \
             action",
+        short: "copies of earlier data take {mib} MiB",
+        next: "run the remove-old-data action",
         meaning: "Old data that was moved aside when members were removed, restored or moved is still on the \
             disk.",
         remedy: "Run the `remove-old-data` action to list the old data, then run it with `confirm=true` to \
@@ -118,6 +141,8 @@ reasons! {
         why: String = "4835 MiB are needed in /var/snap/etcd/current, but only 210 MiB are free"
     }
         Active: "etcd's data stays in {place}: {why}",
+        short: "etcd's data stays in {place} for lack of disk space"
+            | "etcd's data stays outside its default directory",
         meaning: "etcd is healthy. Its data is outside the default directory. The charm does not move it \
             back, because the disk of the default directory does not have enough free space for a database \
             at its quota, the write-ahead log, and snapd's copy of both.",
@@ -125,6 +150,7 @@ reasons! {
             space](machines.md#free-disk-space) or storage is attached.";
     Backups { trouble: BackupTrouble }
         Active: "backups: {trouble}",
+        short_from: trouble.short().prefixed("backups: "),
         meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up.",
         remedy: "See [the warnings about backups](#warnings-about-backups).";
     WindowSpent { option: String = "defrag_window" }
@@ -145,16 +171,19 @@ reasons! {
             `verify-backup` action.";
     Access { trouble: AccessTrouble }
         Active: "access: {trouble}",
+        short_from: trouble.short().prefixed("access: "),
         meaning: "etcd is serving, but a change to [client access](../how-to/control-access.md) is not \
             complete, or a request on `etcd-client` has not been granted.",
         remedy: "See [the warnings about access](#warnings-about-access).";
     Monitor { why: String }
         Active: "the service for the charm's metrics: {why}",
+        short: "the service for the charm's metrics is not set up",
         meaning: "etcd is healthy, but Prometheus or COS may not receive the metrics about backups and \
             certificates.",
         remedy: "Fix the cause. The charm retries at every `update-status`.";
     NotDefragmented { why: String }
         Active: "not defragmented in defrag_window: {why}",
+        short: "not defragmented in defrag_window",
         meaning: "etcd is healthy, but this member's database keeps its unused space. The raft leader is \
             not defragmented either, because it waits for all other members.",
         remedy: "Fix the cause. The charm retries at every `update-status` within the window. You can also \
@@ -162,6 +191,7 @@ reasons! {
     OtherStarters { names: String = "watchdog.service" }
         Active: "etcd is also started by {names}: systemctl disable --now {names}, or remove etcd from that \
             service",
+        short: "etcd is also started by {names}" | "etcd is also started by another service",
         meaning: "Another systemd service starts etcd, even when a restore or an upgrade needs etcd to stay \
             stopped.",
         remedy: "Run the command in the status, or remove etcd from that service's unit file.";

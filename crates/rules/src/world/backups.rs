@@ -8,7 +8,7 @@ use etcd_charm_ports::juju::Proxies;
 use serde::{Deserialize, Serialize};
 
 use crate::options::Tiers;
-use crate::reason::BackupTrouble;
+use crate::reason::{BackupProblem, BackupTrouble};
 use crate::relations::azure::Container;
 use crate::relations::object_storage::Secret;
 use crate::relations::s3::Bucket;
@@ -33,10 +33,16 @@ pub struct BackupService {
 impl BackupService {
     /// What is wrong with the backups, if anything is known to be.
     pub fn trouble(&self, now_s: u64) -> Option<BackupTrouble> {
+        self.trouble_with("its settings", now_s)
+    }
+
+    /// Like [`Self::trouble`], with a short form that refers to this provider of the store.
+    pub(crate) fn trouble_with(&self, provider: &str, now_s: u64) -> Option<BackupTrouble> {
         match self.report.as_ref().filter(|report| report.is_fresh(now_s)) {
-            Some(report) if report.trouble.is_some() => {
-                Some(BackupTrouble::Reported { report: report.to_string() })
-            }
+            Some(report) if report.trouble.is_some() => Some(BackupTrouble::Reported {
+                report: report.to_string(),
+                summary: report.problem.short(provider),
+            }),
             Some(report) if report.well_until_s.is_none_or(|until_s| now_s <= until_s) => None,
             _ if self.state.up_s.is_some_and(|up_s| up_s < STARTING_S) => None,
             _ => Some(BackupTrouble::Silent),
@@ -151,6 +157,9 @@ pub struct BackupReport {
     pub last_drill: String,
     /// What is wrong with the backups, in words.
     pub trouble: Option<String>,
+    /// The cause of the trouble, if there is any trouble.
+    #[serde(default)]
+    pub problem: BackupProblem,
     /// Data would be lost if the cluster were lost now.
     pub is_critical: bool,
     /// The service or its member has only just started, which may be the only cause of the trouble.

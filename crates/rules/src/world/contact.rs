@@ -36,7 +36,41 @@ pub struct Contact {
     pub answers_elsewhere: bool,
 }
 
+/// Why the connections to a member fail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConnectionFault {
+    /// Neither port responds.
+    Silent,
+    /// Both ports refuse connections.
+    Refused,
+    /// This port is closed, although the machine responds on the other.
+    PortClosed(u16),
+    /// One side does not accept the other's certificate.
+    Tls,
+}
+
 impl Contact {
+    /// The numbers of the client port and the peer port.
+    pub fn ports(&self) -> [u16; 2] {
+        [&self.target.client, &self.target.peer].map(|url| port_of(url).unwrap_or_default())
+    }
+
+    /// `None` if both ports accept connections.
+    pub fn fault(&self) -> Option<ConnectionFault> {
+        use PortAnswer::{HangsUp, Mute, Open, Refused, Rejects, Silent, Untrusted};
+        let [client_port, peer_port] = self.ports();
+        Some(match (self.client, self.peer) {
+            (Open | Mute, Open | Mute) => return None,
+            (Rejects | Untrusted(_) | HangsUp, _) | (_, Rejects | Untrusted(_) | HangsUp) => {
+                ConnectionFault::Tls
+            }
+            (Refused, Refused) => ConnectionFault::Refused,
+            (Silent, Silent) => ConnectionFault::Silent,
+            (Silent, _) | (Refused, Open | Mute) => ConnectionFault::PortClosed(client_port),
+            (_, Silent | Refused) => ConnectionFault::PortClosed(peer_port),
+        })
+    }
+
     /// Whether its machine accepts or refuses a connection: whatever its server does, its data may be there.
     pub fn is_there(&self) -> bool {
         self.client != PortAnswer::Silent || self.peer != PortAnswer::Silent || self.answers_elsewhere
@@ -52,8 +86,7 @@ impl Contact {
 impl fmt::Display for Contact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Contact { target, client, peer, .. } = self;
-        let client_port = port_of(&target.client).unwrap_or_default();
-        let peer_port = port_of(&target.peer).unwrap_or_default();
+        let [client_port, peer_port] = self.ports();
         let peer_host = host_of(&target.peer);
         if peer_host != host_of(&target.client) {
             write!(f, "port {client_port}: {client}, port {peer_port} of {peer_host}: {peer}")

@@ -1,6 +1,7 @@
 //! What members are called in messages, and which unit one without a name belongs to.
 
 use etcd_charm_ports::etcd::{Member, host_of};
+use etcd_charm_ports::juju::UnitName;
 
 use super::{Peer, World};
 
@@ -24,11 +25,19 @@ pub fn called(w: &World, member: &Member) -> String {
 
 /// `etcd/2`, for a command. A member that no unit is known for gets a placeholder.
 pub fn unit_of(w: &World, member: &Member) -> String {
+    known_unit(w, member).map_or_else(|| "UNIT".to_owned(), |unit| unit.to_string())
+}
+
+/// `etcd/2`, for a report. A member that no unit is known for keeps its own name.
+pub fn unit_or_name(w: &World, member: &Member) -> String {
+    known_unit(w, member).map_or_else(|| called(w, member), |unit| unit.to_string())
+}
+
+fn known_unit(w: &World, member: &Member) -> Option<UnitName> {
     let number = member.name.strip_prefix(w.unit.application()).and_then(|number| number.parse().ok());
     let at_address =
         || w.peers.visible().find(|(_, peer)| is_at_unit(member, peer)).map(|(unit, _)| unit.clone());
-    let unit = number.map(|number| w.unit.sibling(number)).or_else(at_address);
-    unit.map_or_else(|| "UNIT".to_owned(), |unit| unit.to_string())
+    number.map(|number| w.unit.sibling(number)).or_else(at_address)
 }
 
 /// A member that has not started has no name yet and is identified by its unit's address.

@@ -86,7 +86,8 @@ fn a_paused_member_is_given_up_only_if_its_machine_is_silent_and_lost() {
     let mut w = without_quorum(Silent);
     record(&mut w, 1).is_paused = true;
     assert!(told(&w).contains(
-        "then juju run etcd/1 resume; if machines are lost for good, run the recover-quorum action"
+        "then juju run etcd/1 resume; check the unreachable machines and the network; \
+         if machines are lost for good, run the recover-quorum action"
     ));
     assert!(recovery_plan::afterwards(&w).contains("(juju remove-unit --force etcd/1 etcd/2)"));
     assert!(check(&w, "juju remove-unit --force etcd/1").is_err());

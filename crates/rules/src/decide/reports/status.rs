@@ -14,7 +14,7 @@ use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
 use crate::decide::wording::{
     list_of_sick, mute_without_quorum, paused_quorum, sick_members, trouble, voters, wrong_options,
 };
-use crate::decide::{Next, Waiting, advice, certificates};
+use crate::decide::{Next, Waiting, advice, certificates, symptoms};
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason};
 use crate::remedy::Remedy;
 use crate::world::naming::name_and_address;
@@ -155,7 +155,8 @@ fn without_quorum(w: &World) -> Option<Reason> {
             let sick = list_of_sick(w, last_known);
             let why = if sick.is_empty() { cause.clone() } else { sick };
             let remedy = advice::about_quorum(w);
-            paused_quorum(w).or(Some(HealthReason::NoQuorum { known, why, remedy }.into()))
+            let summary = symptoms::of_lost_quorum(w);
+            paused_quorum(w).or(Some(HealthReason::NoQuorum { known, why, remedy, summary }.into()))
         }
     }
 }
@@ -219,7 +220,7 @@ mod tests {
 
     use super::*;
     use crate::decide::rig::worlds::{done, reason_of, settled, three};
-    use crate::reason::OptionReason;
+    use crate::reason::{OptionReason, Short};
     use crate::step::StepKind;
     use crate::world::Health;
 
@@ -269,6 +270,7 @@ mod tests {
         let mut w = settled(0, &three());
         let wrong = Reason::from(OptionReason::Invalid {
             errors: "port: 0 is not a port; accepted: 1 to 65535".into(),
+            summary: Short::new("port: 0 is invalid"),
         });
         assert_eq!(alarm_first(&w, wrong.clone()), wrong);
         w.etcd.alarms = Reading::Known(vec![Alarm { member: Some(MemberId(100)), kind: AlarmKind::NoSpace }]);
@@ -332,9 +334,10 @@ mod tests {
         w.options.as_mut().unwrap().bind_with_insecure_http = true;
         let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!() };
         own.db_size_bytes = 1800 << 20;
+        own.db_in_use_bytes = own.db_size_bytes;
         assert_eq!(
             healthy(&w).status().summary.unwrap(),
-            "Healthy with 3 known peers (database at 87% of its quota) (+2 more); run the health action here"
+            "Healthy with 3 known peers (database at 87% of its quota; compact it, or raise quota_backend_bytes) (+2 more)"
         );
     }
 

@@ -1,113 +1,137 @@
 //! What the table of `juju status` shows of every status.
 
-use etcd_charm_ports::juju::Status;
+use serde_json::{Value, json};
+use strum::IntoEnumIterator as _;
 
-use crate::reason::{HealthReason, Reason, StepReason, Warning, page};
+use super::{Frame, Short};
+use crate::decide::next;
+use crate::decide::rig::worlds::{reason_of, settled, three};
+use crate::options::{Options, short_form};
+use crate::reason::page::{FieldValue, Row, example};
+use crate::reason::*;
 
 const APPLICATION: &str = "etcd-for-kubernetes-production";
 const LONG_ERROR: &str = "rpc error: code = DeadlineExceeded desc = latest balancer error: last connection error: \
     connection error: desc = \"transport: authentication handshake failed: context deadline exceeded\"";
-const DESTRUCTIVE: &str = "if it is lost for good, juju remove-unit --force etcd/2";
-/// Text that occurs only in instructions and their conditions.
-const INSTRUCTIONS: [&str; 17] = [
-    "juju ",
-    "ctl ",
-    "blkdiscard",
-    " action ",
-    "=true",
-    "=false",
-    "channel=",
-    ": set ",
-    "run the",
-    "if it is",
-    "remove th",
-    "replace ",
-    "delete ",
-    "detach ",
-    "attach ",
-    " move ",
-    "the option",
-];
 
-/// A documented message with names of every length, and with errors or advice for its placeholders.
-fn variants(example: &str) -> Vec<String> {
-    let advised =
-        example.replace(": …", &format!(": {DESTRUCTIVE}")).replace("; …", &format!("; {DESTRUCTIVE}"));
-    let mut all = Vec::new();
-    for message in [example, &advised] {
-        for error in ["EOF", LONG_ERROR] {
-            for length in 4..=APPLICATION.len() {
-                let name = &APPLICATION[..length];
-                let mut message = message.replace('…', error);
-                for number in 0..3 {
-                    message = message.replace(&format!("etcd/{number}"), &format!("{name}/4{number}"));
-                    message = message.replace(&format!("etcd{number}"), &format!("{name}4{number}"));
-                }
-                all.push(message);
-            }
-        }
+/// A long name in place of each name, and a long text in place of each cause, list and path.
+fn long(field: &str, example: &str) -> String {
+    if example.contains('…') || ["why", "remedy", "names", "units", "others", "place"].contains(&field) {
+        return LONG_ERROR.to_owned();
     }
-    all
+    if ["authority", "provider", "application"].contains(&field) || example == "alice" {
+        return APPLICATION.to_owned();
+    }
+    let renamed = example.replace("etcd/", &format!("{APPLICATION}/4"));
+    (0..3).fold(renamed, |text, number| {
+        text.replace(&format!("etcd{number}"), &format!("{APPLICATION}4{number}"))
+    })
 }
 
-/// Checks a status whose most urgent problem has the message `first`, which follows `opening`.
-fn assert_usable(reason: &Reason, opening: &str, first: &str, has_more: bool) {
-    let status = reason.status();
-    let table = status.in_table();
-    assert_eq!(Status::full_message(&status.shown()), reason.to_string());
-    if table == reason.to_string() {
-        return;
-    }
-    let (visible, rest) = table.split_once("; run the health action here").expect(&table);
-    assert_eq!(rest.trim_start(), "...");
-    assert_eq!(visible.ends_with(" (+1 more)"), has_more, "{table}");
-    let visible = visible.trim_end_matches(" (+1 more)").strip_prefix(opening).expect(&table);
-    if visible.starts_with(first) {
-        return;
-    }
-    let problem = visible.trim_end_matches([')', '…']);
-    let first_word = first.split([' ', ':']).next().unwrap();
-    assert!(first.starts_with(problem) && problem.starts_with(first_word), "{table}");
-    let problem = problem.trim_start_matches("The action health");
-    assert!(!INSTRUCTIONS.iter().any(|words| problem.contains(words)), "{table}");
+/// The frame with the least room: that of a status with further problems.
+fn frame(opening: &str) -> Frame {
+    let closing = if opening.starts_with("Healthy") { ")" } else { "" };
+    Frame { before: opening.to_owned(), after: format!("{closing} (+1 more)") }
+}
+
+fn all_rows(value: FieldValue) -> Vec<(&'static str, Vec<Row>)> {
+    vec![
+        ("", HealthReason::rows(value)),
+        ("", DataReason::rows(value)),
+        ("", StartReason::rows(value)),
+        ("", MembershipReason::rows(value)),
+        ("", PauseReason::rows(value)),
+        ("", CertificateReason::rows(value)),
+        ("", OptionReason::rows(value)),
+        ("", VersionReason::rows(value)),
+        // The first row only reports progress.
+        ("", StepReason::rows(value).split_off(1)),
+        ("the attached snap (etcd 3.6.16): ", Obstacle::rows(value)),
+        ("Healthy with 3 known peers (", Warning::rows(value)),
+        ("Healthy with 3 known peers (backups: ", BackupTrouble::rows(value)),
+        ("Healthy with 3 known peers (access: ", AccessTrouble::rows(value)),
+    ]
 }
 
 #[test]
-fn every_status_shows_its_problem_and_a_complete_next_step() {
-    let page = page::page();
-    let rows = page.lines().filter(|line| line.starts_with("| "));
-    let examples = Vec::from_iter(rows.filter_map(|row| row.split('`').nth(1)));
-    assert!(examples.len() > 200);
-    for message in examples.into_iter().flat_map(variants) {
-        if let Some(warning) = message.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')) {
-            // This warning begins with a field, which can hold the text of any other.
-            let first = Warning::WindowSpent { option: format!("{warning};") };
-            for warnings in [vec![first.clone()], vec![first.clone(), Warning::PlainHttp]] {
-                let has_more = warnings.len() > 1;
-                let reason = Reason::Healthy { voters: 3, warnings };
-                assert_usable(&reason, "Healthy with 3 known peers (", warning, has_more);
+fn every_status_fits_the_table_in_whole_phrases_even_with_long_names() {
+    let mut faults = Vec::new();
+    for (opening, rows) in all_rows(long) {
+        for row in rows.into_iter().filter(|row| !row.has_short_from) {
+            let short = row.short.unwrap_or_else(|| Short::new(&row.message));
+            // etcd's own error is the only text that may be cut.
+            let is_whole =
+                |line: String| !line.contains('…') || line.starts_with("etcd does not start: rpc error");
+            if !frame(opening).fit(row.message.clone(), &short).is_some_and(is_whole) {
+                faults.push(row.message);
             }
-        } else {
-            let first = Reason::from(StepReason::Pending { what: message.clone() });
-            assert_usable(&first, "", &message, false);
-            assert_usable(&Reason::from(HealthReason::NoSpace).after(Some(first)), "", &message, true);
+        }
+    }
+    assert!(faults.is_empty(), "these need a shorter form: {faults:#?}");
+}
+
+#[test]
+fn a_short_form_keeps_the_opening_word_and_names_no_destructive_command() {
+    let first_word = |text: &str| text.split([' ', ':']).next().unwrap().to_owned();
+    for (opening, rows) in all_rows(example) {
+        for Row { message, short, .. } in rows {
+            let Some(short) = short else { continue };
+            if opening.is_empty() {
+                assert_eq!(first_word(&short.causes[0]), first_word(&message), "{message}");
+            }
+            for line in short.candidates() {
+                let destructive =
+                    ["remove-unit", "force", "confirm=", "accept-loss", "replace-data", "blkdiscard"];
+                assert!(!destructive.iter().any(|word| line.contains(word)), "{line}");
+            }
         }
     }
 }
 
 #[test]
-fn a_summary_keeps_as_much_of_the_problem_as_fits() {
-    let summary = |what: String| Reason::from(StepReason::Pending { what }).status().summary.unwrap();
-    let sick = "UnHealthy with 3 known peers: etcd1 (10.213.0.12) unreachable";
-    assert_eq!(
-        summary(format!("{sick} (ports 2379 and 2380: no response); {DESTRUCTIVE}")),
-        format!("{sick}…; run the health action here")
-    );
-    assert_eq!(
-        summary(format!("etcd does not start: {LONG_ERROR}")),
-        "etcd does not start: rpc error: code = DeadlineExceeded desc = latest balancer error…; run the health \
-         action here"
-    );
-    let value = summary(format!("channel: {}", "é".repeat(100)));
-    assert_eq!(value, format!("channel: {}…; run the health action here", "é".repeat(38)));
+fn every_backup_problem_fits_the_table() {
+    let frame = frame("Healthy with 3 known peers (backups: ");
+    for problem in BackupProblem::iter() {
+        assert!(frame.fit(LONG_ERROR.to_owned(), &problem.short(APPLICATION)).is_some(), "{problem:?}");
+    }
+}
+
+fn summary_with(options: Value) -> Option<String> {
+    let mut w = settled(0, &three());
+    w.options = Err(Options::parse(options.as_object().unwrap()).err()?);
+    reason_of(next(&w)).status().summary
+}
+
+#[test]
+fn the_table_says_what_is_wrong_with_an_option() {
+    let cases = [
+        (
+            json!({"defrag_window": "Sunday 3am"}),
+            r#"defrag_window: "Sunday 3am" is invalid; use a schedule such as "Sun 03:00""#,
+        ),
+        (
+            json!({"backup_retention": "é".repeat(99)}),
+            r#"backup_retention: "éééééééééé…" is invalid; use counts such as daily=14,weekly=8"#,
+        ),
+        (
+            json!({"backup_schedule": "often", "backup_keep": 0}),
+            r#"backup_schedule: "often" is invalid (+1 more); run the health action here"#,
+        ),
+        (
+            json!({"client_access": "by_role", "client_authority": "relation"}),
+            "client_access: the value conflicts with client_authority; run the health action here",
+        ),
+    ];
+    for (options, expected) in cases {
+        assert_eq!(summary_with(options).unwrap(), expected);
+    }
+}
+
+#[test]
+fn the_table_quotes_no_value_that_may_be_a_secret() {
+    for option in ["backup_identity", "backup_recipients", "bin-source", "snap_proxy", "snap_proxy_url"] {
+        let errors =
+            Options::parse(json!({option: "AGE-SECRET-KEY:1@host"}).as_object().unwrap()).unwrap_err();
+        assert_eq!(short_form(&errors), Short::new(format!("{option}: the value is invalid")));
+    }
 }

@@ -319,7 +319,10 @@ fn an_operator_is_told_what_to_do_in_one_line() {
     assert!(said(Status::active("")).contains("not one line"));
     assert!(said(Status::active("two\nlines")).contains("not one line"));
     assert!(said(Status::active("Some(3)")).contains("debug output"));
-    let vague = Reason::from(OptionReason::Invalid { errors: "Wrong".into() });
+    let vague = Reason::from(OptionReason::Invalid {
+        errors: "Wrong".into(),
+        summary: crate::reason::Short::new("Wrong"),
+    });
     for next in [Next::Done(vague.clone()), Next::Wait(Waiting::Members(vague))] {
         assert!(refusal(&w, &next).contains("without saying what to do"));
     }

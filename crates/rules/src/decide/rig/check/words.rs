@@ -50,6 +50,8 @@ const AWAITED: [&str; 7] = [
 
 /// Where a reason has advice, that must hold a remedy. The sequences find out whether it helps.
 pub(super) fn check_reason(reason: &Reason) -> Verdict {
+    let names_cause = !reason.status().in_table().contains("see the health action for details");
+    demand(names_cause, &format!("no short form fits: {reason}"))?;
     let advice = reason.advice();
     if advice.is_empty() || reason.kind() != StatusKind::Blocked {
         return check(&reason.status());

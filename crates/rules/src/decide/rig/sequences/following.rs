@@ -118,6 +118,7 @@ impl Model {
             Remedy::SeeLog { unit, .. } => self.fix_logged_cause(unit.number()),
             Remedy::CheckFirewall(unit) => self.named(unit).is_some_and(|unit| self.open_firewall(unit)),
             Remedy::OpenPorts(ports) => ports.iter().any(|port| self.open_port(*port)),
+            Remedy::CheckSpeed(unit) => self.named(unit).is_some_and(|unit| self.servers.slow.remove(&unit)),
             Remedy::CheckCertificates => self.lift(Barrier::Certificates),
             Remedy::Resume(unit) => self.run(unit.number(), Deed::Pausing(Pausing::Resume)),
             Remedy::CompleteUpgrade { machine } => self.complete_upgrade(machine.parse().expect("a number")),

@@ -1,0 +1,40 @@
+//! Classifies the errors of a store for the short form of the unit's status.
+
+use anyhow::Error;
+use etcd_charm_ports::host::disk::NoSpace;
+use etcd_charm_rules::reason::BackupProblem;
+
+use super::transport::Misconfiguration;
+use super::{CallFailed, NO_STORE, NoDirectory, TimedOut};
+
+/// The codes with which S3 and Azure reject credentials.
+const WRONG_CREDENTIALS: [&str; 5] =
+    ["InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken", "AuthenticationFailed"];
+
+/// The kind of this error, if it comes from a store or from a lack of disk space.
+pub(crate) fn problem_of(error: &Error) -> Option<BackupProblem> {
+    if error.is::<NoSpace>() {
+        return Some(BackupProblem::DiskFull);
+    }
+    if error.is::<NoDirectory>() {
+        return Some(BackupProblem::DirectoryUnusable);
+    }
+    if error.is::<TimedOut>() {
+        return Some(BackupProblem::StoreUnreachable);
+    }
+    let failed = error.downcast_ref::<CallFailed>()?;
+    let has_code = |codes: &[&str]| codes.iter().any(|code| failed.cause.contains(code));
+    Some(if failed.route.is_none() {
+        BackupProblem::DirectoryUnusable
+    } else if has_code(&WRONG_CREDENTIALS) {
+        BackupProblem::CredentialsRejected
+    } else if has_code(&NO_STORE) {
+        BackupProblem::StoreMissing
+    } else if matches!(failed.misconfiguration, Some(Misconfiguration::NoTls | Misconfiguration::Handshake)) {
+        BackupProblem::StoreTls
+    } else if failed.is_refusal || failed.cause.contains("<Code>") {
+        BackupProblem::StoreRefuses
+    } else {
+        BackupProblem::StoreUnreachable
+    })
+}
