@@ -49,6 +49,7 @@ impl LastCheck {
             matches!(
                 warning,
                 Warning::Filling { .. }
+                    | Warning::Fragmented { .. }
                     | Warning::InMaintenance { .. }
                     | Warning::Crashing { .. }
                     | Warning::DiskFilling { .. }

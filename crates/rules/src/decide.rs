@@ -62,6 +62,7 @@ pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
 
 /// Work that becomes due by the clock alone, which no hook announces: each says when (Unix time, in seconds).
 const TIMED: &[fn(&World) -> Option<u64>] = &[
+    access::expiry::warning_changes_s,
     backups::drop_s,
     ca_rotation::continues_s,
     ca_schedule::note_changes_s,

@@ -196,7 +196,10 @@ mod tests {
         let told = |w: &World| done(crate::decide::next(w)).to_string();
         let own = w.host.tls.certificates.as_mut().unwrap();
         (own.due_s, own.not_after_s) = (w.now_s - 100 * 86_400, w.now_s + 7 * 86_400);
-        assert_eq!(told(&w), "active Healthy with 3 known peers (certificates expire in 7 days)");
+        assert_eq!(
+            told(&w),
+            "active Healthy with 3 known peers (certificates expire in 7 days: check why their provider has not renewed them or its CA)"
+        );
         w.now_s += 1;
         let blocked = "blocked Certificates expire within 7 days and easyrsa has not renewed them: make it \
             issue new certificates, or run juju config etcd certificate_authority=internal";

@@ -370,7 +370,7 @@ fn expiring_certificates_are_reported_in_time() {
     let mut w = settled(0, &three());
     let certificates = w.host.tls.certificates.as_mut().unwrap();
     (certificates.due_s, certificates.not_after_s) = (w.now_s - 14 * 86_400, w.now_s + 13 * 86_400 - 1);
-    let told = "active Healthy with 3 known peers (certificates expire in 12 days)";
+    let told = "active Healthy with 3 known peers (certificates expire in 12 days: check why their provider has not renewed them or its CA)";
     assert_eq!(done(next(&w)).to_string(), told);
     assert!(certificates_need_a_look(&w.host, w.now_s));
     let mut w = settled(0, &three());
@@ -445,11 +445,13 @@ fn a_filling_database_is_reported_before_it_is_full() {
         converge_files(&mut w);
         let OwnServer::Answering(status) = &mut w.etcd.own_server else { panic!() };
         status.db_size_bytes = bytes;
+        status.db_in_use_bytes = bytes;
         done(next(&w)).to_string()
     };
     let healthy = "active Healthy with 3 known peers";
     assert_eq!(filled("10000000", 7_999_999, "30m"), healthy);
-    let told = " (database at 80% of its quota: run the maintain action, or raise quota_backend_bytes)";
+    let told = " (database at 80% of its quota: raise quota_backend_bytes, or run the compact action with \
+        physical=true and then defragment)";
     assert_eq!(filled("10000000", 8_000_000, "30m"), format!("{healthy}{told}"));
     assert_eq!(filled("0", 1 << 30, "0"), healthy);
     let full = filled("0", 2 << 30, "0");

@@ -34,16 +34,24 @@ reasons! {
         meaning: "etcd is healthy, but anyone who can log in to the machine can read and write all data.",
         remedy: "Disable `bind_with_insecure_http` as soon as you can.";
     Filling { percent: u64 = "85" }
-        Active: "database at {percent}% of its quota: run the maintain action, or raise quota_backend_bytes",
+        Active: "database at {percent}% of its quota: raise quota_backend_bytes, or run the compact action \
+            with physical=true and then defragment",
         short: "database at {percent}% of its quota",
         next: "compact it, or raise quota_backend_bytes",
         meaning: "etcd is healthy, but will reject writes when the database reaches 100% of its quota.",
         remedy: "[Free space or raise the quota](../how-to/full-database.md).";
+    Fragmented { percent: u64 = "85", action: &'static str = "restart defrag=true" }
+        Active: "database at {percent}% of its quota, much of it unused: run {action}",
+        short: "database at {percent}% of its quota",
+        next: "run {action}",
+        meaning: "etcd is healthy, but unused space in the database file counts toward the quota.",
+        remedy: "[Defragment the members](../how-to/full-database.md#defragment-automatically), and set \
+            `defrag_window`.";
     NoAutoCompaction
         Active: "set auto_compaction_retention=1h too, unless a client compacts, as Kubernetes does",
         short: "auto_compaction_retention is not set",
-        meaning: "This warning accompanies the previous one. Unless old revisions are compacted, the \
-            database will fill up again after `maintain`.",
+        meaning: "This warning accompanies a warning about the quota. Unless old revisions are compacted, the \
+            database will fill up again.",
         remedy: "Run the `checkup` action to see whether Kubernetes compacts the database. If it does not, \
             set the option.";
     DiskFilling { left: String = "310 MiB", role: &'static str = "data" }
@@ -70,10 +78,22 @@ reasons! {
         remedy: "Fix the cause, or grow the file system from the container's host. The charm retries at \
             every `update-status`.";
     Expiring { days: i64 = "12" }
-        Active: "certificates expire in {days} days",
+        Active: "certificates expire in {days} days: check why their provider has not renewed them or its CA",
+        short: "certificates expire in {days} days",
+        next: "check the certificate provider",
         meaning: "This unit's certificates are not being renewed, or their CA certificate expires soon.",
         remedy: "Check the certificate provider, or [switch to another \
             CA](../how-to/certificates.md#switch-to-another-ca).";
+    ClientExpiring {
+        first: String = "alice expires on 2027-03-31",
+        finding: String = "the client certificate of alice expires on 2027-03-31; …"
+    }
+        Active: "{finding}",
+        short: "the client certificate of {first}" | "a named client's certificate needs renewal",
+        meaning: "A certificate from `package-client-credentials name=…` expires soon, or has expired within the \
+            last week. The charm cannot renew it, and etcd rejects the client after that date.",
+        remedy: "Run the command in the status and give the client its new credentials, or run `revoke-client` \
+            if the client is no longer in use.";
     RequestOpen { authority: String = "manual-tls-certificates", since: String = "2027-03-01" }
         Active: "{authority} has yet to sign a certificate request of {since}",
         short: "{authority} has yet to sign a certificate request" | "a certificate request is not signed yet",
@@ -205,6 +225,7 @@ impl Warning {
             Warning::DiskFilling { .. }
                 | Warning::WalFillsDisk { .. }
                 | Warning::Filling { .. }
+                | Warning::Fragmented { .. }
                 | Warning::NoAutoCompaction
                 | Warning::Crashing { .. }
                 | Warning::Paused { .. }

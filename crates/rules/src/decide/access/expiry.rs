@@ -36,6 +36,10 @@ impl NamedCertificate {
         self.validity.not_after_s - self.validity.not_before_s
     }
 
+    fn due_after_s(&self) -> i64 {
+        self.validity.not_after_s - (CERTIFICATE_WARNING_DAYS * DAY_S).min(self.lifetime_s() / 6)
+    }
+
     /// Whether the certificate was issued for a short time on purpose.
     pub fn is_temporary(&self) -> bool {
         self.lifetime_s() / DAY_S <= TEMPORARY_DAYS
@@ -74,9 +78,19 @@ pub fn all(w: &World) -> Vec<NamedCertificate> {
 /// The certificates that need renewal, by the same thresholds as the alert.
 pub fn due(w: &World) -> Vec<NamedCertificate> {
     let is_due = |certificate: &NamedCertificate| {
-        let left_s = certificate.validity.not_after_s - tls::seconds(w.now_s);
-        let notice_s = (CERTIFICATE_WARNING_DAYS * DAY_S).min(certificate.lifetime_s() / 6);
-        left_s < notice_s && !certificate.is_temporary() && !is_abandoned(&certificate.validity, w.now_s)
+        certificate.due_after_s() < tls::seconds(w.now_s)
+            && !certificate.is_temporary()
+            && !is_abandoned(&certificate.validity, w.now_s)
     };
     all(w).into_iter().filter(is_due).collect()
+}
+
+/// When the warning about a certificate next begins, changes or ends (Unix time, in seconds).
+pub(crate) fn warning_changes_s(w: &World) -> Option<u64> {
+    let lasting = all(w).into_iter().filter(|certificate| !certificate.is_temporary());
+    let thresholds = lasting.flat_map(|certificate| {
+        let expiry_s = certificate.validity.not_after_s;
+        [certificate.due_after_s(), expiry_s, expiry_s + ABANDONED_DAYS * DAY_S]
+    });
+    thresholds.filter_map(|last_s| u64::try_from(last_s + 1).ok()).filter(|at_s| *at_s > w.now_s).min()
 }

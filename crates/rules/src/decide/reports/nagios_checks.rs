@@ -9,11 +9,13 @@ use std::collections::BTreeMap;
 use etcd_charm_ports::paths::backups::{FOR_NAGIOS, REPORTS};
 use etcd_charm_ports::paths::{COMMON, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES};
 
+use crate::decide::access::expiry;
 use crate::decide::server::metrics;
 use crate::decide::{Next, backups};
 use crate::options::Options;
 use crate::relations::Endpoint;
 use crate::relations::nrpe::{Check, host_name, plugin};
+use crate::remedy::joined;
 use crate::step::Step;
 use crate::world::{Checks, Related, World};
 
@@ -65,6 +67,8 @@ fn files(w: &World, options: &Options, agent: &Related) -> BTreeMap<String, Stri
     files
 }
 
+/// NRPE limits the length of a command, so the check names only the clients whose certificates expire first.
+const CLIENTS_MAX: usize = 3;
 const HEADER: &str = "# Written by the etcd charm; changes are overwritten.\n";
 
 fn arguments(w: &World, check: Check) -> String {
@@ -73,7 +77,10 @@ fn arguments(w: &World, check: Check) -> String {
         // Without an address there is no server yet either, and the check says so.
         Check::Alarms => metrics::url(w).unwrap_or_default(),
         Check::Certificates => {
-            ["ca", "server", "client"].map(|name| format!("{COMMON}/{name}.crt")).join(" ")
+            let files = ["ca", "server", "client"].map(|name| format!("{COMMON}/{name}.crt"));
+            let due = expiry::due(w).into_iter().take(CLIENTS_MAX);
+            let clients = due.map(|client| format!("client={}:{}", client.name, client.validity.not_after_s));
+            joined(files.into_iter().chain(clients), " ")
         }
         Check::Backups => format!("{REPORTS}/{FOR_NAGIOS}"),
     }

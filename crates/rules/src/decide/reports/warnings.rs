@@ -1,8 +1,8 @@
 //! The warnings that a healthy unit adds to its status.
 
-use etcd_charm_ports::etcd::{NEWEST_TESTED, quota_bytes};
+use etcd_charm_ports::etcd::{AlarmKind, NEWEST_TESTED, quota_bytes};
 
-use super::{monitor, monitoring};
+use super::{checkup, monitor, monitoring};
 use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, storage};
 use crate::decide::members::{healing, paused};
@@ -15,12 +15,13 @@ use crate::world::{Etcd, Host, OwnServer, World};
 /// All warnings in order of urgency, because the table of `juju status` may show only the first.
 pub fn all(w: &World) -> Vec<Warning> {
     let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
-    let filling = filling(&w.host, &w.etcd);
+    let filling = near_quota(w);
+    let needs_compaction = matches!(filling, Some(Warning::Filling { .. })) && !w.host.compacts();
     let notes = [
         // etcd may soon stop serving.
         disk_filling(&w.host),
-        filling.map(|percent| Warning::Filling { percent }),
-        (filling.is_some() && !w.host.compacts()).then_some(Warning::NoAutoCompaction),
+        filling,
+        needs_compaction.then_some(Warning::NoAutoCompaction),
         crashing(&w.host),
         paused::note(w),
         defragmentation::stopped_unit(w).map(|unit| Warning::InMaintenance { unit: unit.to_string() }),
@@ -29,6 +30,7 @@ pub fn all(w: &World) -> Vec<Warning> {
         access::note(w),
         certificates::notice::note(w).or_else(|| ending(&w.host, w.now_s)),
         certificates::related_authority::note(w),
+        expiring_client(w),
         healing::note(w),
         // Something does not work as configured.
         client_certificates::refused(w),
@@ -50,6 +52,30 @@ pub fn all(w: &World) -> Vec<Warning> {
         storage::stays_note(w),
     ];
     notes.into_iter().flatten().chain(unread).chain(lasting.into_iter().flatten()).collect()
+}
+
+/// The warning about a database that still accepts writes, with the gentlest remedy that frees enough space.
+pub(super) fn near_quota(w: &World) -> Option<Warning> {
+    if is_full(w) {
+        return None;
+    }
+    let percent = filling(&w.host, &w.etcd)?;
+    let own = w.own_status()?;
+    // Reclaiming a quarter of the file ends the warning, however close to the quota the file is.
+    if own.db_in_use_bytes > own.db_size_bytes / 4 * 3 {
+        return Some(Warning::Filling { percent });
+    }
+    Some(Warning::Fragmented { percent, action: defragmentation::gentlest_action(w) })
+}
+
+/// Whether etcd rejects writes because of its quota.
+fn is_full(w: &World) -> bool {
+    w.etcd.alarms.known().is_some_and(|alarms| alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace))
+}
+
+fn expiring_client(w: &World) -> Option<Warning> {
+    let first = access::expiry::due(w).first()?.describe(w.now_s);
+    Some(Warning::ClientExpiring { first, finding: checkup::client_certificates(w)?.to_string() })
 }
 
 /// Such an option was valid once, so it must not block the unit merely because time has passed.
@@ -147,6 +173,20 @@ mod tests {
             [Warning::WindowIgnored { source: "an attached snap" }]
         );
         assert_eq!(with("231", "bin-source", "3.6.16"), [Warning::WindowIgnored { source: "bin-source" }]);
+    }
+
+    #[test]
+    fn near_the_quota_a_fragmented_file_is_defragmented_without_delaying_clients() {
+        let advice = |members: usize, in_use_mib: i64| {
+            let mut w = settled(0, &three()[..members]);
+            let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!() };
+            own.db_size_bytes = 1800 << 20;
+            own.db_in_use_bytes = in_use_mib << 20;
+            near_quota(&w).unwrap()
+        };
+        assert_eq!(advice(3, 20), Warning::Fragmented { percent: 87, action: "restart defrag=true" });
+        assert_eq!(advice(2, 20), Warning::Fragmented { percent: 87, action: "defrag" });
+        assert_eq!(advice(3, 1700), Warning::Filling { percent: 87 });
     }
 
     #[test]

@@ -24,6 +24,14 @@ fn mode(w: &World) -> Defragmentation {
     if w.last_known().len() >= 3 { Defragmentation::Offline } else { Defragmentation::Online }
 }
 
+/// The action that defragments this unit's member with the least effect on clients.
+pub(crate) fn gentlest_action(w: &World) -> &'static str {
+    match mode(w) {
+        Defragmentation::Offline => "restart defrag=true",
+        Defragmentation::Online => "defrag",
+    }
+}
+
 /// The command that defragments all members while they are stopped, if this cluster can do that now.
 pub fn offline_command(w: &World) -> Option<String> {
     on_request(w).ok()?;

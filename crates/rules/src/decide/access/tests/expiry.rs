@@ -3,7 +3,7 @@
 use etcd_charm_ports::times::DAY_S;
 
 use super::*;
-use crate::decide::reports::{checkup, monitor};
+use crate::decide::reports::{checkup, monitor, warnings};
 use crate::issuing;
 
 fn issue(w: &mut World, days: i64) {
@@ -47,4 +47,18 @@ fn a_temporary_certificate_expires_without_a_warning() {
     issue(&mut w, 30);
     assert!((0..40).all(|days| warning_after(&w, days).is_none()));
     assert!(!monitor::unit(&w).unwrap().contains(" client="));
+}
+
+#[test]
+fn the_fast_path_ends_whenever_the_status_warning_changes() {
+    let mut w = Cluster::own(1).world(0).clone();
+    issue(&mut w, 90);
+    let shown = |w: &World| Vec::from_iter(warnings::all(w).iter().map(ToString::to_string)).join(" ");
+    for expected in ["api expires on ", "api expired on ", ""] {
+        let before = shown(&w);
+        w.now_s = crate::decide::access::expiry::warning_changes_s(&w).unwrap() - 1;
+        assert_eq!(shown(&w), before);
+        w.now_s += 1;
+        assert!(shown(&w) != before && shown(&w).contains(expected), "{}", shown(&w));
+    }
 }

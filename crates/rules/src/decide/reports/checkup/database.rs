@@ -6,6 +6,7 @@ use etcd_charm_ports::etcd::quota_bytes;
 
 use super::{Finding, Kubernetes, Measured, cluster};
 use crate::decide::reports::warnings;
+use crate::decide::server::defragmentation;
 use crate::reason::Warning;
 use crate::world::limits::FILLING_PERCENT;
 use crate::world::{Reading, World, room};
@@ -72,11 +73,7 @@ pub(super) fn room(w: &World) -> Option<Finding> {
     let quota = quota_bytes(file.quota_backend_bytes);
     let used = largest.saturating_mul(100) / quota;
     if used >= FILLING_PERCENT {
-        let problem = format!(
-            "a member's database uses {used}% of its quota; raise quota_backend_bytes if the maintain action \
-             frees too little space"
-        );
-        return Some(Finding::new(problem).run(w, "maintain --wait=30m"));
+        return Some(near_quota(w, used));
     }
     let log = w.host.disk.room.log_bytes;
     let place = format!("{} on {}", w.host.disk.place.data, w.unit);
@@ -92,6 +89,20 @@ pub(super) fn room(w: &World) -> Option<Finding> {
             .config(w, &format!("quota_backend_bytes={quota}")),
         None => Finding::new(problem),
     })
+}
+
+/// `maintain` delays clients, so it is advised only if writes fail already, or if no member can be stopped.
+fn near_quota(w: &World, percent: u64) -> Finding {
+    let finding = Finding::new(format!(
+        "a member's database uses {percent}% of its quota; raise quota_backend_bytes if this frees too little space"
+    ));
+    let Some(defragment) = defragmentation::offline_command(w) else {
+        return finding.run(w, "maintain --wait=30m");
+    };
+    if matches!(warnings::near_quota(w), Some(Warning::Filling { .. })) {
+        return finding.run(w, "compact physical=true --wait=30m").command(defragment);
+    }
+    finding.command(defragment)
 }
 
 /// etcd keeps every value that a key has ever had until somebody compacts.
