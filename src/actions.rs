@@ -157,7 +157,7 @@ impl Action {
                 let leader = call.on_leader(world?, "downgrade the cluster", "", given.check)?;
                 downgrade::run(&leader, &given, tools).await
             }
-            Action::Health => health::run(call, world.ok().map(|seen| seen.world)).await,
+            Action::Health => Box::pin(health::run(call, world)).await,
             Action::Install => install::run(&world?, tools).await,
             Action::ListBackups(given) => backups::list::run(&machine().await?.host, &given, tools).await,
             Action::ListChanges(given) => list_changes::run(&world?.world, &given, tools).await,

@@ -2,6 +2,7 @@
 
 mod daily;
 pub mod fast_path;
+pub mod last_status;
 pub mod remembered;
 pub mod removal;
 
@@ -55,6 +56,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     if let Some((id, revision)) = context.unused_secret.as_ref().filter(|_| world.leads()) {
         publish::secrets::remove(id, Some(*revision), tools).await;
     }
+    last_status::remember(&world, &reason);
     fast_path::remember(&world, &reason, tools);
     if let Err(error) = daily::after(&event, &world, tools).await {
         tracing::debug!(error = %format!("{error:#}"), "the daily check for a newer etcd failed");

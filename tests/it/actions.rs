@@ -23,10 +23,10 @@ pub fn health_tells_the_truth(model: &Model, kind: Kind) {
     let (results, failure) = model.action("etcd/1", &["health"]);
     let output = results["output"].as_str().unwrap();
     assert_eq!(output.lines().last(), Some("cluster is unhealthy"), "{output}");
-    assert_eq!(failure.as_deref(), Some("a member is unhealthy; see the results"));
+    assert!(failure.as_ref().unwrap().contains("juju remove-unit --force etcd/2"), "{failure:?}");
     model.kill_machines(["etcd/0"]);
     let (_, failure) = model.action("etcd/1", &["health"]);
-    assert!(failure.as_deref().unwrap_or_default().starts_with("the cluster has no quorum: "), "{failure:?}");
+    assert!(failure.as_deref().unwrap_or_default().contains(" known peers: no quorum; "), "{failure:?}");
 }
 
 /// Charmed Kubernetes' own test looks for these words in the summary.

@@ -36,7 +36,7 @@ pub fn a_member_with_other_data_is_named_and_replaced(model: &Model) {
     assert!(model.failing_action(sound, &["restart"]).contains("the members' data differs"));
     assert_eq!(finding(model), format!("the {words}"));
     model.check_all().wait_all_blocked(&words);
-    assert!(model.failing_action(odd, &["health"]).contains("has diverged"));
+    assert!(model.failing_action(odd, &["health"]).contains("differs from the majority's: "));
     assert!(model.failing_action(sound, &["replace-data", "force=true"]).contains(&words));
 
     let results = model.run_action(odd, &["replace-data"]);

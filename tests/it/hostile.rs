@@ -56,7 +56,7 @@ const NOTHING_INSTALLED: Rows = &[
     (&["pause", "force=true"], NO_VOTER),
     (&["resume"], NO_VOTER),
     (&["restart"], NO_VOTER),
-    (&["health"], NOT_RUNNING),
+    (&["health"], Failed("etcd is not running on this unit; the next hook will try this step: ")),
     (&["snapshot"], NO_CERTIFICATES),
     (
         &["snapshot", "keys-version=v2"],
@@ -102,7 +102,7 @@ const NOTHING_INSTALLED: Rows = &[
 ];
 
 const STOPPED: Rows = &[
-    (&["health"], NOT_RUNNING),
+    (&["health"], Failed("etcd is not running on this unit; the next hook will try this step: ")),
     (&["snapshot"], NOT_RUNNING),
     (
         &["snapshot", "keys-version=v2"],
@@ -194,7 +194,7 @@ const JOINING: End = Failed("cannot defragment now: unstarted-");
 
 /// Only the actions that a joining member could affect.
 const SOMEBODY_JOINS: Rows = &[
-    (&["health"], Failed("a member is unhealthy; see the results")),
+    (&["health"], Failed("a member is still joining: ")),
     (&["snapshot"], Well),
     (&["package-client-credentials"], Well),
     (&["compact"], Well),
@@ -219,7 +219,7 @@ const ONE_CUT_OFF: End = Failed("cannot defragment now: etcd1 is not responding:
 
 const PEER_CUT_OFF: Rows = &[
     (&["pause"], Failed("the cluster cannot spare this member: ")),
-    (&["health"], Failed("a member is unhealthy; see the results")),
+    (&["health"], Failed("UnHealthy with 3 known peers: etcd1 (")),
     (&["snapshot"], Well),
     (&["package-client-credentials"], Well),
     (&["compact"], Well),
@@ -256,7 +256,9 @@ fn every_action_answers_on_a_cluster_in_trouble() {
     model.shell("etcd/0", "systemctl stop snap.etcd.etcd");
     all_end(&model, "etcd/0", STOPPED);
     assert_eq!(files(&model), before);
-    model.check("etcd/0").settle(3);
+    let advice = model.failing_action("etcd/0", &["health"]);
+    model.paste(advice.split_once("to run a hook now: ").unwrap().1);
+    model.settle(3);
 
     // etcd requires its members to have been connected for some seconds.
     let add = "for n in $(seq 30); do \
@@ -279,7 +281,7 @@ fn every_action_answers_on_a_cluster_in_trouble() {
     model.run(&["lab", "cut", "etcd/1"]);
     all_end(&model, "etcd/0", PEER_CUT_OFF);
     model.run(&["lab", "heal", "etcd/1"]);
-    model.wait_for("etcd/0", crate::sim::Blocked, "The action health has failed");
+    model.wait_for("etcd/0", crate::sim::Blocked, "UnHealthy with 3 known peers: etcd/1 does not respond");
     crate::sim::wait_until("good health", || model.action("etcd/0", &["health"]).1.is_none());
     model.settle(3);
     for unit in ["etcd/0", "etcd/1"] {

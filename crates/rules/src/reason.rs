@@ -146,6 +146,14 @@ impl Reason {
         if let Reason::Both(first, _) = self { first.first() } else { self }
     }
 
+    /// The single reasons that make up this one, the most serious first.
+    pub(crate) fn parts(&self) -> Vec<&Reason> {
+        match self {
+            Reason::Both(first, second) => [first.parts(), second.parts()].concat(),
+            single => vec![single],
+        }
+    }
+
     /// Whether the main problem is that members do not answer.
     pub fn is_unhealthy(&self) -> bool {
         matches!(

@@ -3,7 +3,9 @@
 pub mod checkup;
 pub mod cis;
 mod collector;
+pub mod diagnosis;
 pub(crate) mod housekeeping;
+pub mod last_status;
 pub(crate) mod monitor;
 pub mod monitoring;
 pub(crate) mod nagios_checks;

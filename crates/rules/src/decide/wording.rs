@@ -1,5 +1,7 @@
 //! What several rules tell an operator in the same words.
 
+use std::collections::BTreeSet;
+
 use etcd_charm_ports::etcd::{Member, PortAnswer, host_of};
 use etcd_charm_ports::juju::UnitName;
 
@@ -132,7 +134,7 @@ fn sick_without_unit<'a>(w: &World, members: &'a [Member]) -> Option<&'a Member>
 /// members are reported once everything else is healthy.
 pub(super) fn list_of_sick(w: &World, members: &[Member]) -> String {
     let told = sick_voters(w, members).map(|(member, why)| format!("{} {why}", name_and_address(member)));
-    told.collect::<Vec<_>>().join(", ")
+    joined(BTreeSet::from_iter(told), ", ")
 }
 
 /// The unhealthy voters that are neither paused nor being removed, each with its trouble.

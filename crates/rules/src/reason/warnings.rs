@@ -8,6 +8,7 @@ use crate::world::Unread;
 
 reasons! {
     /// What the status of a healthy unit adds in parentheses.
+    #[derive(strum::IntoStaticStr)]
     pub enum Warning;
 
     Paused { units: String = "etcd/1" }

@@ -31,7 +31,7 @@ fn the_disk_of_one_member_hangs() {
     assert!(frozen.wait().unwrap().success());
     for (results, failure) in answers {
         assert_eq!(results["members"][units[0].replace('/', "")]["health"], LAGGING);
-        assert_eq!(failure.unwrap(), "a member is unhealthy; see the results");
+        assert!(failure.unwrap().contains(&format!("check the disk and the network of {}", units[0])));
     }
     units.iter().for_each(|unit| drop(model.run_action(unit, &["health"])));
     writer.stop(GAP_MS);

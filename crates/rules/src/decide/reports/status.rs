@@ -103,16 +103,6 @@ pub fn alarm_first(w: &World, reason: Reason) -> Reason {
     reason
 }
 
-/// The status that a hook would report now, if it has no step to try first.
-pub fn diagnosis(w: &World) -> Option<Reason> {
-    let reason = match crate::decide::next(w) {
-        Next::Do(_) => return None,
-        Next::Wait(waiting) => waiting.reason(),
-        Next::Done(reason) => reason,
-    };
-    Some(alarm_first(w, reason))
-}
-
 fn after_grave_trouble(w: &World, reason: Reason) -> Reason {
     if (w.event.is_leaving() && !leaving::is_needed(w)) || ownership::foreign(w).is_some() {
         return reason;
@@ -181,7 +171,7 @@ fn raised_alarm(w: &World) -> Option<Reason> {
     raised(AlarmKind::NoSpace).then(|| HealthReason::NoSpace.into())
 }
 
-fn healthy(w: &World) -> Reason {
+pub(super) fn healthy(w: &World) -> Reason {
     Reason::Healthy { voters: voters(w.members().unwrap_or_default()).count(), warnings: warnings::all(w) }
 }
 

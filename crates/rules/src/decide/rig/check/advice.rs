@@ -53,6 +53,12 @@ pub(crate) fn check(w: &World, words: &str) -> Verdict {
     if arguments_of("juju remove-relation", words).any(|all| all.contains(&"--force")) {
         demand(!w.unread.is_empty(), "every relation answers")?;
     }
+    for unit in
+        arguments_of("see the status of", words).filter_map(|all| all.first()?.parse::<UnitName>().ok())
+    {
+        let is_down = w.contact(&unit.member_name()).is_some() && !is_alive(w, &unit.member_name());
+        demand(!is_down, &format!("{unit} is down, so its status is outdated"))?;
+    }
     if words.contains("blkdiscard") {
         check_erasure(w)?;
     }

@@ -3,15 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use etcd_charm_ports::juju::{Status, UnitName};
+use etcd_charm_ports::juju::{StatusKind, UnitName};
 
 use super::barriers::Barrier;
 use super::deed::{Deed, Pausing, Recover, Restore};
 use super::excuses::Excuse;
 use super::model::{Life, Model, name};
+use super::observing::world;
 use super::raft::{Disk, Entry, Machine};
 use super::troubles::NEW_PEER_PORT;
 use crate::decide::disasters::recovery_plan::Consent;
+use crate::decide::reports::diagnosis::{Diagnosis, Reported};
 use crate::reason::Reason;
 use crate::relations::cluster::ClusterRecord;
 use crate::remedy::{Advice, Remedy};
@@ -58,24 +60,24 @@ fn is_costly(remedy: &Remedy) -> bool {
     )
 }
 
-/// The advice that the table of `juju status` shows in full, or that `health` prints if the table says to run it.
-fn readable_advice(reason: &Reason) -> Vec<&Advice> {
-    let status = reason.status();
-    let mut text = status.in_table();
-    if text.contains("run the health action") {
-        text = Status::full_message(&status.shown()).to_owned();
-    }
-    let mut all = reason.advice();
-    all.retain(|advice| advice.remedies().iter().all(|remedy| text.contains(&remedy.to_string())));
-    all
-}
-
 impl Model {
-    /// The remedies in the last answer, and in the statuses of the units whose agents run.
+    /// The problems with which the `health` action opens on this unit, if its agent runs.
+    fn health_opening(&self, number: Machine) -> Vec<Advice> {
+        let Some(run) = self.begin(number, true) else { return Vec::new() };
+        let unit = &self.units[&number];
+        let problem = unit.told.clone().filter(|reason| reason.kind() != StatusKind::Active);
+        let reported = problem
+            .map(|reason| Reported { message: reason.into(), is_observable: unit.life == Life::Stays });
+        Diagnosis::of(&world(self, number, &run), reported).problems
+    }
+
+    /// The remedies in the last answer, and in the opening of `health` on the units that are not active.
     pub fn printed(&self) -> Vec<Printed> {
-        let mut all = Vec::from_iter(self.answer.iter().map(|answer| (answer.unit, &answer.advice)));
-        for unit in self.units.values().filter(|unit| unit.is_up()) {
-            all.extend(unit.told.iter().flat_map(readable_advice).map(|advice| (unit.number, advice)));
+        let mut all = Vec::from_iter(self.answer.iter().map(|answer| (answer.unit, answer.advice.clone())));
+        for unit in self.units.values() {
+            if unit.told.as_ref().is_some_and(|reason| reason.kind() != StatusKind::Active) {
+                all.extend(self.health_opening(unit.number).into_iter().map(|advice| (unit.number, advice)));
+            }
         }
         let mut printed = Vec::new();
         for (on, advice) in all {
@@ -181,11 +183,9 @@ impl Model {
         Some(unit.parse::<UnitName>().ok()?.number()).filter(|number| self.units.contains_key(number))
     }
 
-    /// The `health` action prints the unit's full status, even after a failed hook.
     fn health_shows_inconsistency(&self, unit: &UnitName) -> bool {
-        let unit = self.units.get(&unit.number()).filter(|unit| unit.is_up());
-        let status = unit.and_then(|unit| unit.told.as_ref()).map(Reason::to_string);
-        status.is_some_and(|text| text.contains("etcd does not start: found data inconsistency"))
+        let opening = self.health_opening(unit.number());
+        opening.iter().any(|text| text.contains("etcd does not start: found data inconsistency"))
     }
 
     fn start_machine(&mut self, number: Machine) -> bool {

@@ -1,0 +1,172 @@
+//! The opening of the `health` action: each problem with its remedy, from the same rules and facts as a hook's status.
+//!
+//! Invariant: a status that refers to `health` is explained here for as long as its cause lasts.
+
+use etcd_charm_ports::juju::StatusKind;
+
+use super::{status, warnings};
+use crate::decide::data::deleted;
+use crate::decide::disasters::restoring;
+use crate::decide::server::defragmentation;
+use crate::decide::wording::{sick_members, trouble};
+use crate::decide::{Next, advice};
+use crate::reason::{CertificateReason, Reason, StartReason, Warning};
+use crate::remedy::{Advice, advise};
+use crate::step::Step;
+use crate::world::naming::called;
+use crate::world::{OwnServer, World};
+
+/// A status other than `active` that the last hook has left.
+#[derive(Debug)]
+pub struct Reported {
+    /// The full message.
+    pub message: Advice,
+    /// An action finds the same problem for as long as it lasts.
+    pub is_observable: bool,
+}
+
+/// What is wrong now.
+#[derive(Debug, Default)]
+pub struct Diagnosis {
+    /// The status that a hook would set, unless that is `active`.
+    pub status: Option<Reason>,
+    /// Each problem with its remedy, the most serious first.
+    pub problems: Vec<Advice>,
+    /// The warnings that the problems do not repeat.
+    pub warnings: Vec<Warning>,
+}
+
+impl Diagnosis {
+    /// The world must have its contacts, if it needs any.
+    pub fn of(w: &World, reported: Option<Reported>) -> Diagnosis {
+        let (reason, pending) = match crate::decide::next(w) {
+            Next::Done(reason) => (reason, None),
+            Next::Wait(waiting) => (waiting.reason(), None),
+            Next::Do(step) => (deleted::status(w).unwrap_or_else(|| status::healthy(w)), Some(step)),
+        };
+        let reason = status::alarm_first(w, with_sick_members(w, reason));
+        let status = Some(reason).filter(|reason| reason.kind() != StatusKind::Active);
+        let parts = status.as_ref().map(Reason::parts).unwrap_or_default();
+        let mut problems = Vec::from_iter(parts.iter().map(|part| with_remedy(w, part)));
+        if let Some(step) = &pending {
+            problems.extend(own_server(w, step));
+        }
+        if let Some(Reported { message, is_observable }) = reported {
+            // Only a hook finds out whether the pending step works, and what follows it.
+            let may_hold = pending.is_some() || !is_observable;
+            let is_repeated = status.as_ref().is_some_and(|status| status.to_string() == *message);
+            if may_hold && !is_repeated {
+                problems.push(advise!("the last hook reported: {}", message));
+            }
+        }
+        if !parts.iter().any(|part| matches!(part, Reason::Pause(_) | Reason::Membership(_))) {
+            problems.extend(absent_members(w));
+        }
+        Diagnosis { status, problems, warnings: current_warnings(w) }
+    }
+}
+
+/// A hook that ends early may not mention the unhealthy members, which are why the action fails.
+fn with_sick_members(w: &World, reason: Reason) -> Reason {
+    let is_expected = defragmentation::stopped_unit(w).is_some() || restoring::under_way(w).is_some();
+    if is_expected || w.own_status().is_none() || reason.is_unhealthy() {
+        return reason;
+    }
+    match sick_members(w) {
+        Some(sick) if reason.kind() == StatusKind::Active => sick,
+        sick => reason.after(sick),
+    }
+}
+
+fn with_remedy(w: &World, reason: &Reason) -> Advice {
+    let application = w.unit.application();
+    match reason {
+        // Scripts compare this status as a whole, so it has no remedy of its own.
+        Reason::Certificate(CertificateReason::NoAuthority) => Advice::from(format!(
+            "{reason} Relate a provider (juju integrate {application}:certificates PROVIDER), or use the charm's \
+             own CA (juju config {application} certificate_authority=internal)"
+        )),
+        Reason::Start(StartReason::Starting { .. } | StartReason::NotStarted) => {
+            advise!("{}; if this lasts, {}", reason.clone(), advice::see_log(w))
+        }
+        _ => reason.clone().into(),
+    }
+}
+
+/// The problem with this unit's server, while a hook has a step to try.
+fn own_server(w: &World, pending: &Step) -> Option<Advice> {
+    let unit = &w.unit;
+    match &w.etcd.own_server {
+        OwnServer::Answering(_) => None,
+        OwnServer::Silent(says) => Some(advise!(
+            "etcd is running on this unit but is not responding: {says}; {}",
+            advice::see_log(w)
+        )),
+        OwnServer::Down => Some(Advice::from(format!(
+            "etcd is not running on this unit; the next hook will try this step: {pending}; to run a hook now: \
+             juju exec --unit {unit} hooks/update-status"
+        ))),
+    }
+}
+
+/// The members that do not serve, but that a status does not count as unhealthy.
+fn absent_members(w: &World) -> Vec<Advice> {
+    let mut all = Vec::new();
+    let Some(members) = w.members() else { return all };
+    if let Some(unit) = w.awaited_pause() {
+        all.push(advise!("{unit} is paused: {}", advice::about_pause(w, unit)));
+    }
+    if let Some(unit) = defragmentation::stopped_unit(w) {
+        all.push(format!("{unit} is down for maintenance; wait for it to return").into());
+    }
+    for learner in members.iter().filter(|member| member.learner) {
+        let Some(why) = trouble(w, learner) else { continue };
+        let cause = Advice::from(format!("a member is still joining: {} {why}", called(w, learner)));
+        let others = w.units_without_voter().filter(|unit| **unit != w.unit);
+        all.push(Advice::list([cause].into_iter().chain(others.map(|unit| advice::about_obstacle(w, unit)))));
+    }
+    all
+}
+
+fn current_warnings(w: &World) -> Vec<Warning> {
+    let mut all = warnings::all(w);
+    all.retain(|warning| !matches!(warning, Warning::Paused { .. } | Warning::InMaintenance { .. }));
+    // A status leaves out trouble that may end soon, because it stays until the next hook.
+    if !all.iter().any(|warning| matches!(warning, Warning::Backups { .. })) {
+        let trouble = w.host.daemons.backups.as_ref().and_then(|service| service.trouble(w.now_s));
+        all.extend(trouble.map(|trouble| Warning::Backups { trouble }));
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{settled, three};
+    use crate::world::Health;
+
+    fn problems(w: &World, message: &str, is_observable: bool) -> Vec<String> {
+        let diagnosis = Diagnosis::of(w, Some(Reported { message: message.into(), is_observable }));
+        diagnosis.problems.iter().map(Advice::to_string).collect()
+    }
+
+    #[test]
+    fn the_last_status_is_quoted_only_if_the_action_cannot_tell_whether_it_holds() {
+        let mut w = settled(0, &three());
+        assert!(problems(&w, "UnHealthy", true).is_empty());
+        assert_eq!(problems(&w, "Leaving", false), ["the last hook reported: Leaving"]);
+        w.options.as_mut().unwrap().heartbeat_interval_ms = 150;
+        assert_eq!(problems(&w, "cannot write", true), ["the last hook reported: cannot write"]);
+    }
+
+    #[test]
+    fn a_dead_member_is_diagnosed_once_even_if_a_step_is_pending() {
+        let mut w = settled(0, &three());
+        w.etcd.health.insert(three()[2].id, Health::Unhealthy("unreachable".into()));
+        let status = Diagnosis::of(&w, None).status.unwrap().to_string();
+        assert!(status.ends_with("juju remove-unit --force etcd/2"), "{status}");
+        w.host.tls.shell_profile = None;
+        assert!(matches!(crate::decide::next(&w), Next::Do(_)));
+        assert_eq!(problems(&w, &status, true), [status]);
+    }
+}
