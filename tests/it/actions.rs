@@ -1,6 +1,7 @@
 //! The actions as an operator runs them.
 
 use crate::OLD;
+use crate::incidents::assert_as_documented;
 use crate::sim::{Kind, Model};
 
 /// Takes four healthy units, and kills two of their machines.
@@ -24,9 +25,11 @@ pub fn health_tells_the_truth(model: &Model, kind: Kind) {
     let output = results["output"].as_str().unwrap();
     assert_eq!(output.lines().last(), Some("cluster is unhealthy"), "{output}");
     assert!(failure.as_ref().unwrap().contains("juju remove-unit --force etcd/2"), "{failure:?}");
+    assert_as_documented(model, "etcd/1", "A dead machine");
     model.kill_machines(["etcd/0"]);
     let (_, failure) = model.action("etcd/1", &["health"]);
     assert!(failure.as_deref().unwrap_or_default().contains(" known peers: no quorum; "), "{failure:?}");
+    assert_as_documented(model, "etcd/1", "A lost quorum");
 }
 
 /// Charmed Kubernetes' own test looks for these words in the summary.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use self::without_juju::{Moment, read_only_keys};
+use crate::incidents::assert_as_documented;
 use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, run_script, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
@@ -133,6 +134,7 @@ fn the_old_model(recipient: &str, objects: &Path) -> Lost {
     let is_refused = |told: String| told.contains("SignatureDoesNotMatch") && told.ends_with("\n1\n");
     wait_until("a warning", || is_refused(model.shell(&unit, NAGIOS)));
     model.check(&unit).wait_for(&unit, crate::sim::Active, "(SignatureDoesNotMatch); last backup: ");
+    assert_as_documented(&model, &unit, "Revoked S3 keys");
     the_debug_bundle_explains_the_failure_without_secrets(&model, &unit);
     model.run(&["config", "s3-integrator", "secret-key=another-key"]);
     model.await_backups(&unit, &format!("to {revision},"));

@@ -1,5 +1,6 @@
 //! From nothing to a serving cluster, in any order of the operator's commands.
 
+use crate::incidents::assert_as_documented;
 use crate::sim::{Kind, Model};
 use crate::{actions, certificates, echoes, on_kinds, patches};
 
@@ -22,7 +23,9 @@ fn a_wrong_option_blocks_and_is_mended(model: &Model) {
     let pid = model.server_pid("etcd/0");
     model.configure("port=70000");
     model.wait_all_blocked("port: 70000 is not a port; accepted: 1 to 65535");
-    model.reset("port").settle(1);
+    model.reset("port").configure("defrag_window=Sunday 3am").wait_all_blocked("defrag_window");
+    assert_as_documented(model, "etcd/0", "A mistyped option");
+    model.reset("defrag_window").settle(1);
     assert_eq!(pid, model.server_pid("etcd/0"), "etcd was restarted");
 }
 

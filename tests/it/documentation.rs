@@ -340,7 +340,7 @@ impl Reader {
     }
 }
 
-fn is_writing() -> bool {
+pub fn is_writing() -> bool {
     std::env::var_os("WRITE_PAGES").is_some()
 }
 

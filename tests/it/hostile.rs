@@ -256,6 +256,7 @@ fn every_action_answers_on_a_cluster_in_trouble() {
     model.shell("etcd/0", "systemctl stop snap.etcd.etcd");
     all_end(&model, "etcd/0", STOPPED);
     assert_eq!(files(&model), before);
+    model.shell("etcd/0", "systemctl stop snap.etcd.etcd");
     let advice = model.failing_action("etcd/0", &["health"]);
     model.paste(advice.split_once("to run a hook now: ").unwrap().1);
     model.settle(3);

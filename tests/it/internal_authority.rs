@@ -1,5 +1,6 @@
 //! The internal CA: no relation, and no dependence on any single unit.
 
+use crate::incidents::assert_as_documented;
 use crate::on_kinds;
 use crate::sim::{Kind, Model, Writer};
 
@@ -11,6 +12,7 @@ fn certificates_come_from_the_application_itself(kind: Kind) {
     let model = Model::with_quick_retries(kind);
     model.deploy_etcd(1);
     model.wait_all_blocked("Missing relation");
+    assert_as_documented(&model, "etcd/0", "A missing relation");
     // The hook is killed repeatedly while it creates the authority and passes it to Juju: the result must
     // still be one authority.
     model.kill_hooks("etcd/0", &["--hook", "config-changed", "--call", "7", "--step", "7", "--after"]);

@@ -1,5 +1,6 @@
 //! Machines that die without warning.
 
+use crate::incidents::assert_as_documented;
 use crate::sim::{Active, Blocked, Kind, Model, Writer, wait_until};
 use crate::walking::assert_on;
 use crate::{NEXT, PRESENT, on_kinds};
@@ -45,6 +46,7 @@ fn a_closed_port_is_named_and_its_member_is_not_given_up(model: &Model) {
     model.harm("etcd/1", &format!("ip rule add {rule}"));
     let told = "(port 2379: no response, port 2380: open); check that no firewall blocks port 2379 between the units";
     wait_until("etcd/0 to name the port", || model.check("etcd/0").shown("etcd/0").ends_with(told));
+    assert_as_documented(model, "etcd/0", "A blocked client port");
     model.shell("etcd/1", &format!("ip rule del {rule}"));
     model.check_all().settle(3);
 }
@@ -78,6 +80,7 @@ fn a_member_with_damaged_data_is_replaced_at_most_once_a_day() {
     model.harm("etcd/1", WITHOUT_LOG);
     model.check("etcd/1");
     model.wait_for("etcd/1", Blocked, "remove this unit and add another");
+    assert_as_documented(&model, "etcd/1", "Damaged data");
     assert!(model.etcdctl("etcd/0", "member list").contains(", etcd1, "), "it is still a member");
     model.remove_units(&["etcd/1"], 2);
     model.add_units(1).settle(3);

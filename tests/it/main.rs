@@ -40,6 +40,7 @@ mod endpoints;
 mod faults;
 mod fencing;
 mod hostile;
+mod incidents;
 mod internal_authority;
 #[cfg(target_arch = "x86_64")]
 mod kubernetes;

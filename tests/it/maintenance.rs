@@ -4,6 +4,7 @@ use std::process::Child;
 
 use serde_json::Value;
 
+use crate::incidents::assert_as_documented;
 use crate::sim::{ETCDCTL, Kind, Model, Writer};
 use crate::{defragmenting, on_kinds};
 
@@ -93,6 +94,7 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
         let full = told(unit);
         assert!(full.starts_with("blocked NOSPACE alarm: the database is full "), "{unit}: {full}");
     }
+    assert_as_documented(&model, "etcd/1", "A full database");
 
     let results = model.run_action("etcd/1", &["maintain"]);
     assert!(results["disarmed"].as_str().unwrap().contains("NOSPACE on member "), "{results}");

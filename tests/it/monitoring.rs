@@ -1,9 +1,10 @@
 //! Monitoring gets what it needs, and nothing remains when it is removed.
 
+use crate::incidents::assert_as_documented;
 use crate::on_kinds;
 use crate::sim::{Kind, Model, wait_until};
 
-on_kinds!(nagios_reports_problems_and_also_when_it_cannot_check: NEXT; OLD, PRESENT, COMING_ETCD);
+on_kinds!(nagios_reports_problems_and_also_when_it_cannot_check: OLD; NEXT, PRESENT, COMING_ETCD);
 
 const SERVICE: &str = "check_snap.etcd.etcd";
 const ALARMS: &str = "check_etcd-alarms";
@@ -31,6 +32,10 @@ fn nagios_reports_problems_and_also_when_it_cannot_check(kind: Kind) {
         assert!(monitors.contains(told), "{monitors}");
     }
     the_operators_words_are_followed(&model);
+    // With later versions of Juju, the access list is encrypted.
+    if kind.juju == "2.9" {
+        a_named_clients_certificate_is_a_warning_until_it_is_renewed(&model);
+    }
     an_alarm_is_critical(&model);
     certificates_that_end_or_are_gone(&model);
     silence_is_never_ok(&model);
@@ -64,6 +69,21 @@ fn the_operators_words_are_followed(model: &Model) {
     let command = model.shell("etcd/0", &format!("cat /etc/nagios/nrpe.d/{ALARMS}.cfg"));
     assert!(command.contains("http://127.0.0.1:2382\n"), "2381 is the clients': {command}");
     check(model, ALARMS, 0, "OK: ");
+}
+
+fn a_named_clients_certificate_is_a_warning_until_it_is_renewed(model: &Model) {
+    model.run_action("etcd/0", &["package-client-credentials", "name=alice", "days=10"]);
+    // The access list then says that the certificate was issued for a year.
+    let backdate = r#"r=$(relation-ids cluster); issued=$(($(date +%s) - 355 * 86400 - 3600))
+        list=$(relation-get -r $r --app access etcd | sed -E "s/(issued-s.:)[0-9]+/\1$issued/")
+        relation-set -r $r --app access="$list"; rm -f /run/etcd-charm.status /run/etcd-charm.answers"#;
+    model.exec("etcd/0", backdate);
+    assert_as_documented(model, "etcd/0", "An expiring certificate");
+    check(model, CERTIFICATES, 1, "WARNING: the client certificate of alice expires in 9 days");
+    let status = model.shown("etcd/0");
+    model.paste(status.split_once("new credentials: ").unwrap().1.trim_end_matches(')'));
+    assert_eq!(model.shown("etcd/0"), "active Healthy with 1 known peer");
+    check(model, CERTIFICATES, 0, "OK: ");
 }
 
 fn an_alarm_is_critical(model: &Model) {

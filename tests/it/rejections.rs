@@ -1,5 +1,6 @@
 //! Changes that pass the charm's checks, and on which etcd does not start.
 
+use crate::incidents::assert_as_documented;
 use crate::sim::{Model, RESTART_MS, Writer, wait_until};
 use crate::taking_over::{take_over, with_earlier_charm};
 use crate::{OLD, PRESENT};
@@ -34,6 +35,7 @@ fn a_setting_that_etcd_rejects_restarts_one_member_and_leaves_all_serving() {
     }
     model.configure("nagios_context=other").check_all().wait_all_idle();
     assert_eq!((pids(&model), files()), (after, earlier), "nobody tries it again");
+    assert_as_documented(&model, first, "An option that etcd rejects");
 
     assert!(model.failing_action(other, &["retry-change"]).contains(&command));
     assert!(model.failing_action(first, &["retry-change"]).contains("rolled back again"));

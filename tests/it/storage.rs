@@ -3,6 +3,7 @@
 
 use std::process::Command;
 
+use crate::incidents::assert_as_documented;
 use crate::sim::{Blocked, Kind, Model, Writer, wait_until};
 use crate::{PRESENT, on_kinds};
 
@@ -112,6 +113,7 @@ fn a_filling_disk_is_reported_until_it_has_room(model: &Model) {
     let warning = " MiB free on etcd's data disk: ";
     let status = checked(model);
     assert!(status.starts_with(HEALTHY) && status.contains(warning), "{status}");
+    assert_as_documented(model, "etcd/0", "A nearly full disk");
     let results = model.run_action("etcd/0", &["health"]);
     assert!(results["room"]["warning"].to_string().contains(warning), "{results}");
     assert!(results["members"]["etcd0"]["sync-ms"].as_str().unwrap().parse::<f64>().is_ok(), "{results}");

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::PRESENT;
 use crate::faults::{GAP_MS, cluster};
+use crate::incidents::assert_as_documented;
 use crate::sim::{Bucket, Model, Writer, wait_until, wait_within};
 
 const LAGGING: &str = "is not serving reads (slow disk or network)";
@@ -27,6 +28,7 @@ fn the_disk_of_one_member_hangs() {
     wait_until("a frozen disk", || model.shell(&units[0], "ls /tmp").contains("frozen"));
     let writer = Writer::start(&model, "consumer/0");
     let answers = units.iter().map(|unit| model.action(unit, &["health"])).collect::<Vec<_>>();
+    assert_as_documented(&model, &units[1], "A lagging member");
     model.shell(&units[0], "touch /tmp/thaw");
     assert!(frozen.wait().unwrap().success());
     for (results, failure) in answers {

@@ -123,7 +123,11 @@ fn absent_members(w: &World) -> Vec<Advice> {
         let Some(why) = trouble(w, learner) else { continue };
         let cause = Advice::from(format!("a member is still joining: {} {why}", called(w, learner)));
         let others = w.units_without_voter().filter(|unit| **unit != w.unit);
-        all.push(Advice::list([cause].into_iter().chain(others.map(|unit| advice::about_obstacle(w, unit)))));
+        let mut remedies = Vec::from_iter(others.map(|unit| advice::about_obstacle(w, unit)));
+        if remedies.is_empty() {
+            remedies.push("if no unit belongs to it, the leader's next hook will remove it".into());
+        }
+        all.push(Advice::list([cause].into_iter().chain(remedies)));
     }
     all
 }
