@@ -25,7 +25,7 @@ pub use attached_snap::{AttachedSnap, attached_snap};
 pub use catching_up::is_catching_up;
 pub use channel::{offer, with_other_sources};
 pub use contacts::with_contacts;
-pub use etcd::{fastest, health_now, serves_reads, status_at, status_of, voter_health};
+pub use etcd::{fastest, health_now, links_now, links_of, serves_reads, status_at, status_of, voter_health};
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{Member, patience};
 use etcd_charm_ports::juju::Tools;
@@ -122,6 +122,9 @@ pub async fn world(
         attempts: attempts.clone(),
     };
     world.recall_finding();
+    if world.needs_links() {
+        world.etcd.links = links_now(&world).await;
+    }
     world.etcd.users = access::users(&world).await;
     let lowest = versions::lowest(&world);
     if may_install(&world.host, lowest.is_some()) && !facts.juju.event.is_leaving() {

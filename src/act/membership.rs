@@ -128,7 +128,8 @@ async fn remove_now(
     // The last holder of the lock may have left, or may not be back from its restart.
     if removal_needs_lock(world, member) {
         let (members, health) = (world.members().unwrap_or_default(), observe::health_now(world).await);
-        if let Some(why) = quorum::why_not_remove(member, members, &health) {
+        let links = observe::links_now(world).await;
+        if let Some(why) = quorum::why_not_remove(member, members, &health, &links) {
             return Err(StepError::Retry(why));
         }
     }

@@ -116,7 +116,7 @@ async fn prepare_stop(world: &World, kind: RestartKind) -> Result<(), StepError>
     hand_over(&check_others(world, kind).await?).await
 }
 
-/// Returns the world with the members' current health, if that allows the restart.
+/// Returns the world with the members' current health and links, if that allows the restart.
 async fn check_others(world: &World, kind: RestartKind) -> Result<World, StepError> {
     let mut health = observe::health_now(world).await;
     // A member publishes its new client URL only when it restarts, so two that have moved would wait for each
@@ -136,7 +136,11 @@ async fn check_others(world: &World, kind: RestartKind) -> Result<World, StepErr
             }
         }
     }
-    let now = World { etcd: Etcd { health, ..world.etcd.clone() }, ..world.clone() };
+    let mut now = World { etcd: Etcd { health, ..world.etcd.clone() }, ..world.clone() };
+    // Beside an unhealthy member the links change nothing, and trying its ports would hold the lock for seconds.
+    if now.etcd.health.values().all(|health| *health == Health::Healthy) {
+        now = Box::pin(observe::with_contacts(now)).await;
+    }
     match restart_blocker(&now, kind) {
         Some(why) => Err(StepError::Retry(why)),
         None => Ok(now),

@@ -17,6 +17,7 @@ use super::call::Call;
 use super::cluster::own_client;
 use super::report::{Report, Results};
 use super::{compact, comparing, usage};
+use crate::observe;
 use crate::reconcile::remembered;
 
 /// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2 and Ceph.
@@ -43,11 +44,16 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         (sync, verdict, usage::with_history(&world.host, USAGE_TIMEOUT, tools).await)
     };
     // One after another, the timeouts of an unreachable store and member would outlast `juju run`.
-    let ((sync, data, usage), is_store_shared, stored, kubernetes) =
-        tokio::join!(Box::pin(members), measure(is_shared), stored(world, tools), kubernetes(world));
+    let ((sync, data, usage), is_store_shared, stored, kubernetes, with_links) = tokio::join!(
+        Box::pin(members),
+        measure(is_shared),
+        stored(world, tools),
+        kubernetes(world),
+        Box::pin(observe::with_contacts(world.clone()))
+    );
     let measured =
         Measured { sync, is_store_shared, stored: stored.into(), kubernetes: kubernetes.into(), data };
-    let checks = checkup::all(world, &measured);
+    let checks = checkup::all(&with_links, &measured);
     let open = checks.iter().filter(|check| check.finding.is_some()).count();
     let mut results = Results::from([("not-ok".to_owned(), open.to_string())]);
     results.extend(usage);

@@ -121,7 +121,11 @@ impl Cluster {
 
     /// The member among `candidates` that should become the raft leader.
     pub async fn next_leader(&self, candidates: &[&Member]) -> Option<MemberId> {
-        observe::fastest(candidates, &self.credentials).await
+        let links = observe::links_of(candidates, &self.credentials).await;
+        let reach = |member: &&Member| links.reach(member.id, candidates);
+        let widest = candidates.iter().map(reach).max()?;
+        let best = Vec::from_iter(candidates.iter().copied().filter(|member| reach(member) == widest));
+        observe::fastest(&best, &self.credentials).await
     }
 
     /// Starts maintenance, for `unit`, unless another one is already doing it.

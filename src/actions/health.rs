@@ -75,8 +75,7 @@ pub(super) async fn status_only(tools: &Tools) -> Results {
 }
 
 async fn with_contacts(seen: Result<Seen>) -> Result<World> {
-    let world = seen?.world;
-    Ok(if world.needs_contacts() { observe::with_contacts(world).await } else { world })
+    Ok(observe::with_contacts(seen?.world).await)
 }
 
 fn without_juju(verdict: Option<&str>, error: &anyhow::Error) -> Diagnosis {

@@ -17,6 +17,7 @@ use super::cluster::{current_world, own_client};
 use super::comparing;
 use super::report::Report;
 use crate::act::{self, StepError};
+use crate::observe;
 use crate::reconcile::remembered;
 
 /// How long to wait for other members' restarts. It outlasts the lock of a unit that has died.
@@ -61,6 +62,7 @@ async fn stop(call: Call<'_>, seen: &Seen, is_forced: bool) -> Result<()> {
         }
         // The last holder of the lock may have paused its member.
         let world = current_world(&seen.facts, call.tools).await?;
+        let world = observe::with_contacts(world).await;
         let plan = pause_plan::pause(&world, is_forced).map_err(Error::msg)?;
         act::pause(&plan.leader_candidates, &world).await
     };

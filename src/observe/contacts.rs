@@ -20,10 +20,13 @@ pub(super) struct Shown {
     peer: Option<Credentials>,
 }
 
-/// This world, with what the others' ports answer to the certificates that the charm and its member use.
+/// This world, with what the others' ports answer to the certificates that the charm and its member use, and
+/// with the links between the members.
 pub async fn with_contacts(mut world: World) -> World {
     let shown = Shown { client: world.host.client_credentials(), peer: member_credentials(&world.host) };
     world.etcd.contacts = Reading::Known(contacts(&world, &shown).await);
+    // The links are read last, because etcd takes five seconds to notice that a peer has gone silent.
+    world.etcd.links = super::links_now(&world).await;
     world
 }
 

@@ -24,6 +24,8 @@ pub enum Remedy {
     CheckCertificates,
     #[display("check the disk and the network of {_0}")]
     CheckSpeed(String),
+    #[display("check the network and the firewalls between them")]
+    CheckLink,
     #[display("start its machine if it is off")]
     StartMachine(UnitName),
     #[display("juju run {_0} resume")]

@@ -25,6 +25,7 @@ mod host;
 mod inherited;
 mod kept;
 pub mod limits;
+pub mod links;
 mod members;
 pub mod naming;
 pub mod orphans;

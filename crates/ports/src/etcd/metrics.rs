@@ -1,8 +1,11 @@
-//! The metrics of a server that explain why it is slow. Its counters begin at zero when it starts.
+//! The metrics of a server that explain why it is slow or unreachable. Its counters begin at zero when it starts.
+
+use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
 
 use super::client::Client;
+use super::member::MemberId;
 
 /// The number of syncs of the write-ahead log.
 pub(super) const SYNC_COUNT: &str = "etcd_disk_wal_fsync_duration_seconds_count";
@@ -45,9 +48,43 @@ pub(super) fn value(text: &str, series: &str) -> Option<f64> {
     text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
 }
 
+/// `None` if the text has no such series: etcd creates it with the first connection to a peer.
+fn active_peers(text: &str, member: MemberId) -> Option<BTreeSet<MemberId>> {
+    let prefix = format!("etcd_network_active_peers{{Local=\"{member}\",Remote=\"");
+    let mut series = text.lines().filter_map(|line| line.strip_prefix(&prefix)).peekable();
+    series.peek()?;
+    let mut active = BTreeSet::new();
+    for line in series {
+        let (peer, count) = line.split_once("\"} ")?;
+        if count.parse::<f64>().ok()? > 0.0 {
+            active.insert(peer.parse().ok()?);
+        }
+    }
+    Some(active)
+}
+
 impl Client {
+    /// The members to which this server has raft connections. `None` if it does not say, or is not `member`.
+    pub async fn active_peers(&self, member: MemberId) -> Result<Option<BTreeSet<MemberId>>> {
+        Ok(active_peers(&self.metrics().await?, member))
+    }
+
     /// Reads the server's metrics, which needs no quorum.
     pub async fn server_metrics(&self) -> Result<ServerMetrics> {
         ServerMetrics::parse(&self.metrics().await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn active_peers_are_unknown_unless_that_member_reports_them() {
+        let text = "etcd_network_active_peers{Local=\"a1\",Remote=\"b2\"} 1\n\
+            etcd_network_active_peers{Local=\"a1\",Remote=\"c3\"} 0\n";
+        assert_eq!(active_peers(text, MemberId(0xa1)), Some([MemberId(0xb2)].into()));
+        assert_eq!(active_peers(text, MemberId(0xb2)), None);
+        assert_eq!(active_peers(&text.replace("} 0", "} x"), MemberId(0xa1)), None);
     }
 }

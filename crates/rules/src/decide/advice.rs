@@ -35,10 +35,12 @@ fn is_paused(w: &World, name: &str) -> bool {
     w.paused_peers().any(|(unit, _)| unit.member_name() == name)
 }
 
-/// Whether this unit hears from it, directly or through raft.
+/// Whether this unit hears from it, directly or through raft, or another member is connected to it.
 fn answers(w: &World, name: &str) -> bool {
     let raft_leader = w.members().and(w.own_status()).and_then(|own| own.raft_leader);
-    let is_heard = |member: &Member| w.is_healthy(member.id) || Some(member.id) == raft_leader;
+    let is_heard = |member: &Member| {
+        w.is_healthy(member.id) || Some(member.id) == raft_leader || w.etcd.links.is_connected(member.id)
+    };
     name == w.member_name()
         || w.contact(name).is_some_and(Contact::is_there)
         || w.last_known().iter().any(|member| member.name == name && is_heard(member))

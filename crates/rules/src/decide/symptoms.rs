@@ -13,6 +13,8 @@ use crate::world::{Health, World};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Symptom {
     Connection(ConnectionFault),
+    /// Other members are connected to it, but this unit gets no response.
+    Partitioned,
     UnusableData,
     Lagging,
 }
@@ -27,11 +29,16 @@ impl Symptom {
         if lacks_data && fault == Some(ConnectionFault::Refused) {
             return Some(Symptom::UnusableData);
         }
+        let member = w.last_known().iter().find(|member| member.name == name);
+        if fault == Some(ConnectionFault::Silent)
+            && member.is_some_and(|member| w.etcd.links.is_connected(member.id))
+        {
+            return Some(Symptom::Partitioned);
+        }
         if let Some(fault) = fault {
             return Some(Symptom::Connection(fault));
         }
-        let member = w.last_known().iter().find(|member| member.name == name)?;
-        (w.etcd.health.get(&member.id) == Some(&Health::Lagging)).then_some(Symptom::Lagging)
+        (w.etcd.health.get(&member?.id) == Some(&Health::Lagging)).then_some(Symptom::Lagging)
     }
 }
 
@@ -64,7 +71,7 @@ pub(super) fn of_lost_quorum(w: &World) -> Short {
 
 fn short(affected: &[Affected]) -> Short {
     use ConnectionFault::{PortClosed, Refused, Silent, Tls};
-    use Symptom::{Connection, Lagging, UnusableData};
+    use Symptom::{Connection, Lagging, Partitioned, UnusableData};
     let first = affected.first().and_then(|member| member.symptom);
     let common = first.filter(|_| affected.iter().all(|member| member.symptom == first));
     let by_number = |one, several| if affected.len() == 1 { one } else { several };
@@ -73,6 +80,7 @@ fn short(affected: &[Affected]) -> Short {
         Some(Connection(Refused)) => format!("{who} {} connections", by_number("refuses", "refuse")),
         Some(Connection(PortClosed(port))) => format!("port {port} of {who} is blocked"),
         Some(Connection(Tls)) => format!("TLS with {who} fails"),
+        Some(Partitioned) => format!("the link to {who} is broken"),
         Some(UnusableData) => format!("the data of {who} is damaged or lost"),
         Some(Lagging) => format!("{who} {} behind", by_number("lags", "lag")),
         None => format!("{who} {} not serving", by_number("is", "are")),
@@ -90,6 +98,7 @@ fn short(affected: &[Affected]) -> Short {
         Some(Connection(PortClosed(_))) => short.then("check the firewall"),
         Some(Connection(Tls)) => short.then("check the certificates and clocks"),
         Some(Lagging) => short.then(by_number("check its disk and network", "check their disks and network")),
+        Some(Partitioned) => short.then("check the network and the firewall"),
         Some(UnusableData) | None => short,
     }
 }
@@ -107,6 +116,7 @@ mod tests {
             (Symptom::Connection(ConnectionFault::PortClosed(12379)), "port 12379 of 2 members is blocked"),
             (Symptom::Connection(ConnectionFault::Tls), "TLS with 2 members fails"),
             (Symptom::UnusableData, "the data of 2 members is damaged or lost"),
+            (Symptom::Partitioned, "the link to 2 members is broken"),
             (Symptom::Lagging, "2 members lag behind"),
         ];
         for (symptom, cause) in cases {

@@ -6,6 +6,7 @@ use etcd_charm_ports::etcd::{Alarm, Member, MemberId, MemberStatus, Permission, 
 use etcd_charm_ports::juju::UnitName;
 
 use super::contact::Contact;
+use super::links::Links;
 use super::{Reading, V2Store};
 
 /// etcd, as far as it answers.
@@ -21,6 +22,8 @@ pub struct Etcd {
     pub health: BTreeMap<MemberId, Health>,
     /// What the others' ports answer, by member name. They are tried only when there is trouble to explain.
     pub contacts: Reading<BTreeMap<String, Contact>>,
+    /// The connections between the members. They are read with the contacts, and before a member is given up.
+    pub links: Links,
     /// The raft leader, according to the healthy members.
     pub raft_leader: Option<MemberId>,
     /// The version of each member that answered.

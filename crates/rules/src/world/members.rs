@@ -69,11 +69,14 @@ impl World {
     }
 
     /// The healthy voters that are best suited to take over raft leadership from `leader`. A departing or diverged
-    /// member is included only if there is no better one.
+    /// member, or one with a broken link, is included only if there is no better one.
     pub fn leader_candidates(&self, leader: MemberId) -> Vec<&Member> {
         let is_able = |member: &&Member| member.id != leader && !member.learner && self.is_healthy(member.id);
         let able = self.members().unwrap_or_default().iter().filter(is_able);
-        let drawbacks = |member: &Member| (self.is_diverged(member.id), self.is_leaving(member));
+        let followers = Vec::from_iter(able.clone());
+        let unreached = |member: &Member| followers.len() - self.etcd.links.reach(member.id, &followers);
+        let drawbacks =
+            |member: &Member| (self.is_diverged(member.id), unreached(member), self.is_leaving(member));
         let fewest = able.clone().map(drawbacks).min();
         able.filter(|member| Some(drawbacks(member)) == fewest).collect()
     }

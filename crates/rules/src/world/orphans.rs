@@ -17,7 +17,7 @@ pub fn may_retire(w: &World, member: MemberId) -> bool {
     let found = members.iter().find(|one| one.id == member);
     may_act
         && found.is_some_and(|one| is_orphan(w, one))
-        && quorum::why_not_remove(member, members, &w.etcd.health).is_none()
+        && quorum::why_not_remove(member, members, &w.etcd.health, &w.etcd.links).is_none()
 }
 
 /// A started member belongs to the unit with its name. One that never started has no name: it is an orphan

@@ -6,6 +6,7 @@ use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, Version, host_of, port
 use etcd_charm_ports::juju::UnitName;
 
 use super::history::is_superseded;
+use super::links::ClosedPeerPort;
 use super::naming::{called, name_and_address};
 use super::{Membership, OwnServer, Peer, World, quorum, quota_restart};
 use crate::relations::ca_trust::UnitTrust;
@@ -79,9 +80,24 @@ pub fn why_not_restart(w: &World) -> Option<String> {
         let name = if member.is_started() { name_and_address(member) } else { called(w, member) };
         Some(format!("{name} {}", w.why_unhealthy(member.id)?))
     });
-    unhealthy.or_else(|| {
+    // A cluster of two loses its quorum with every restart.
+    let members = w.members()?;
+    let can_spare_one = members.iter().filter(|member| !member.learner).count() > 2;
+    let unlinked =
+        || quorum::why_not_stop(own, members, &w.etcd.health, &w.etcd.links).filter(|_| can_spare_one);
+    unhealthy.or_else(unlinked).or_else(|| why_no_reconnect(w)).or_else(|| {
         Some(format!("{} is rejoining, and a cluster of two voting members needs both", awaited_rejoin(w)?))
     })
+}
+
+/// Why this member could not connect to the others again after a stop.
+pub fn why_no_reconnect(w: &World) -> Option<String> {
+    let closed = w.closed_peer_ports();
+    let ClosedPeerPort { member, port } = closed.first()?;
+    Some(format!(
+        "this member could not reconnect, because port {port} of {} is blocked",
+        name_and_address(member)
+    ))
 }
 
 /// Like [`why_not_restart`], but allows a plain restart beside unhealthy members if that cannot stop any writes.
@@ -102,7 +118,8 @@ pub fn may_restart_beside_pause(w: &World) -> bool {
 /// each other.
 fn lags_behind_quorum(w: &World) -> bool {
     let Some((own, members)) = w.own_status().zip(w.members()) else { return false };
-    w.is_lagging(own.member) && quorum::why_not_stop(own.member, members, &w.etcd.health).is_none()
+    w.is_lagging(own.member)
+        && quorum::why_not_stop(own.member, members, &w.etcd.health, &w.etcd.links).is_none()
 }
 
 /// The unit whose member is being replaced, if a restart costs the quorum until that unit votes again. A unit with

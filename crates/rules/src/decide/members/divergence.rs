@@ -56,7 +56,8 @@ pub(super) fn remedy(w: &World, divergence: &Divergence) -> Advice {
     if odd.peek().is_none() {
         return choice(w);
     }
-    let removable = odd.filter(|member| quorum::why_not_remove(member.id, members, &w.etcd.health).is_none());
+    let removable = odd
+        .filter(|member| quorum::why_not_remove(member.id, members, &w.etcd.health, &w.etcd.links).is_none());
     let are_all_up = voters(members).all(|member| w.is_healthy(member.id));
     // A departing member removes itself, but only once most remaining units have the right data.
     match removable.min_by_key(|member| w.is_leaving(member)) {
@@ -157,7 +158,8 @@ pub fn replaceable(w: &World) -> Result<&Member, Advice> {
 /// `replace-data` on this unit, if the action can run and the others keep their quorum.
 pub(crate) fn replacement(w: &World) -> Option<Remedy> {
     let own = replaceable(w).ok()?;
-    let can_be_spared = quorum::why_not_remove(own.id, w.last_known(), &w.etcd.health).is_none();
+    let can_be_spared =
+        quorum::why_not_remove(own.id, w.last_known(), &w.etcd.health, &w.etcd.links).is_none();
     can_be_spared.then(|| Remedy::ReplaceData(w.unit.to_string()))
 }
 
@@ -178,7 +180,7 @@ pub fn plan(w: &World, comparison: &Comparison, is_forced: bool) -> Result<Vec<S
             }
         });
     }
-    if let Some(why) = quorum::why_not_remove(own, w.last_known(), &w.etcd.health) {
+    if let Some(why) = quorum::why_not_remove(own, w.last_known(), &w.etcd.health, &w.etcd.links) {
         return Err(advise!("{why}; {}", about_missing(w)));
     }
     let is_outvoted =

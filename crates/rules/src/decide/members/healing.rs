@@ -83,7 +83,7 @@ pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<Advice> {
             Remedy::ReplaceUnit(w.unit.clone())
         ));
     }
-    let why = quorum::why_not_remove(own.id, w.members()?, &w.etcd.health)?;
+    let why = quorum::why_not_remove(own.id, w.members()?, &w.etcd.health, &w.etcd.links)?;
     Some(advise!("{why}: {}", advice::see_others()))
 }
 

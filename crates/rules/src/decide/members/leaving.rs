@@ -187,7 +187,7 @@ fn why_needed(w: &World) -> Option<String> {
         for leaver in members.iter().filter(|one| w.is_leaving(one) && !nobody_stays(w)) {
             health.remove(&leaver.id);
         }
-        quorum::why_not_stop(own, members, &health).map(|_| refusal.to_owned())
+        quorum::why_not_stop(own, members, &health, &w.etcd.links).map(|_| refusal.to_owned())
     };
     let is_refused = w.host.fails_startup_check() && w.own_status().is_none();
     let has_wrong_data =
@@ -195,7 +195,7 @@ fn why_needed(w: &World) -> Option<String> {
     let awaits_joiners =
         || why_too_few_stay(w, &staying, members).or_else(|| why_clients_need(w, own, members));
     // A member with the wrong data has nothing to hand over, and nobody can join while it is down.
-    quorum::why_not_remove(own, members, &w.etcd.health)
+    quorum::why_not_remove(own, members, &w.etcd.health, &w.etcd.links)
         .or_else(|| if has_wrong_data { None } else { awaits_joiners() })
         .or_else(still_counts)
 }

@@ -10,7 +10,9 @@ use crate::decide::{self, Next};
 use crate::reason::{PauseReason, Reason};
 use crate::step::Step;
 use crate::world::reserve::MemberDisk;
-use crate::world::restart_safety::{Dependents, RestartKind, dependents, may_restart_beside_pause};
+use crate::world::restart_safety::{
+    Dependents, RestartKind, dependents, may_restart_beside_pause, why_no_reconnect,
+};
 use crate::world::room::{SPARE_BYTES, shortage};
 use crate::world::{Data, Service, World, history, quorum};
 
@@ -35,7 +37,9 @@ pub fn pause(w: &World, is_forced: bool) -> Result<Pause, String> {
     if let Some(why) = why_not_now(w) {
         return Err(why);
     }
-    if !is_forced && let Some(why) = why_needed(w).or_else(|| why_no_return(w)) {
+    if !is_forced
+        && let Some(why) = why_needed(w).or_else(|| why_no_return(w)).or_else(|| why_no_reconnect(w))
+    {
         return Err(unless_forced(w, &why));
     }
     let pause = Pause { leader_candidates: w.leadership_successors() };
@@ -77,7 +81,9 @@ fn why_needed(w: &World) -> Option<String> {
     let why = match w.members() {
         None => "no quorum responds".to_owned(),
         Some(members) if voters(members).count() < 3 => "it has fewer than three voting members".to_owned(),
-        Some(members) => quorum::why_not_stop(w.own_entry(members)?.id, members, &w.etcd.health)?,
+        Some(members) => {
+            quorum::why_not_stop(w.own_entry(members)?.id, members, &w.etcd.health, &w.etcd.links)?
+        }
     };
     let paused = w.awaited_pause().map(|unit| format!("; resume {unit} first")).unwrap_or_default();
     Some(format!("the cluster cannot spare this member: {why}{paused}"))

@@ -123,6 +123,7 @@ pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
         check("options", cluster::options(w)),
         check("same-data", cluster::same_data(w, measured)),
         check("alarms", cluster::alarms(w, measured)),
+        check("links", cluster::links(w)),
         check("client-certificates", client_certificates(w)),
         check("voters", cluster::voters(w)),
         check("zones", cluster::zones(w)),

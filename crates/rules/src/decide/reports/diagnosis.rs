@@ -4,7 +4,7 @@
 
 use etcd_charm_ports::juju::StatusKind;
 
-use super::{status, warnings};
+use super::{link_faults, status, warnings};
 use crate::decide::data::deleted;
 use crate::decide::disasters::restoring;
 use crate::decide::server::defragmentation;
@@ -37,7 +37,7 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
-    /// The world must have its contacts, if it needs any.
+    /// The world must have its contacts.
     pub fn of(w: &World, reported: Option<Reported>) -> Diagnosis {
         let (reason, pending) = match crate::decide::next(w) {
             Next::Done(reason) => (reason, None),
@@ -48,6 +48,7 @@ impl Diagnosis {
         let status = Some(reason).filter(|reason| reason.kind() != StatusKind::Active);
         let parts = status.as_ref().map(Reason::parts).unwrap_or_default();
         let mut problems = Vec::from_iter(parts.iter().map(|part| with_remedy(w, part)));
+        problems.extend(link_faults::all(w));
         if let Some(step) = &pending {
             problems.extend(own_server(w, step));
         }

@@ -11,6 +11,7 @@
 //! - no status has advised giving up a member that shows a sign of life (`barriers`);
 //! - a diverged member costs neither the quorum nor the right data, and is not forgotten (`diverging`);
 //! - no planned change relies on a lagging member, and no status calls it healthy (`lagging`);
+//! - no planned change relies on a broken link between two members (`links`);
 //! - with a quorum, a NOSPACE alarm can be ended while members are down (`full_database`);
 //! - every removed unit is gone, and every remaining one votes and reports that it is healthy;
 //! - the operator gets there by the printed remedies alone, with the most data that can be had (`settling`).
@@ -31,6 +32,7 @@ mod following;
 mod full_database;
 mod hooks;
 mod lagging;
+mod links;
 mod model;
 mod observing;
 mod operator;
@@ -53,6 +55,7 @@ use self::barriers::Barrier;
 use self::deed::{Deed, Pausing};
 use self::disk::{Damage, Difference};
 use self::full_database::Filler;
+use self::links::Dropped;
 use self::model::{Life, Model};
 use self::raft::{Line, Machine};
 use self::rejection::Flaw;
@@ -90,6 +93,8 @@ pub(crate) enum Op {
     LockOut(bool),
     /// A barrier goes up around a machine, or comes down.
     Obstruct(usize, Option<Barrier>),
+    /// The link between two machines breaks, and any other is repaired.
+    BreakLink(usize, usize, Dropped),
     FillDisk(usize),
     FreeDisk(usize),
     /// The database reaches its quota, and etcd raises NOSPACE.
@@ -258,6 +263,11 @@ fn happen(model: &mut Model, op: Op) {
         Op::Lag(place, lags) => pick(place).into_iter().for_each(|unit| model.set_lag(unit, lags)),
         Op::Obstruct(place, barrier) => {
             pick(place).into_iter().for_each(|unit| model.set_barrier(unit, barrier))
+        }
+        Op::BreakLink(one, other, dropped) => {
+            if let (Some(one), Some(other)) = (pick(one), pick(other)) {
+                model.break_link([one, other], dropped);
+            }
         }
         Op::LockOut(is_locked_out) => model.lock_out(is_locked_out),
         Op::Restore(place) => pick(place).into_iter().for_each(|unit| model.ask_to_restore(unit)),

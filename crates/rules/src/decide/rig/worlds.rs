@@ -100,6 +100,7 @@ pub fn first_hook(number: u32) -> World {
             largest_database_bytes: None,
             fragmented: BTreeSet::new(),
             maintained_by: None,
+            links: Default::default(),
             rivals: BTreeSet::new(),
             divergence: None,
             raft_leader: None,

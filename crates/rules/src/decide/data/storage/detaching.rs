@@ -105,7 +105,7 @@ fn keep(w: &World) -> Option<Next> {
         return Some(kept(refusal));
     }
     let Some(members) = w.members() else { return Some(no_quorum()) };
-    let why = quorum::why_not_stop(w.own_entry(members)?.id, members, &w.etcd.health)?;
+    let why = quorum::why_not_stop(w.own_entry(members)?.id, members, &w.etcd.health, &w.etcd.links)?;
     Some(kept(&tried.map_or(why.clone(), |(_, error)| format!("{error}; {why}"))))
 }
 

@@ -6,10 +6,10 @@ use etcd_charm_ports::etcd::{self, AlarmKind, Channel, Member};
 
 use super::{Finding, Measured};
 use crate::decide::members::divergence;
-use crate::decide::reports::{status, warnings};
+use crate::decide::reports::{link_faults, status, warnings};
 use crate::decide::wording;
 use crate::options::WantedRelease;
-use crate::remedy::Remedy;
+use crate::remedy::{Remedy, joined};
 use crate::world::World;
 use crate::world::comparison::{Divergence, Verdict};
 use crate::world::naming::unit_of;
@@ -28,6 +28,20 @@ pub(super) fn options(w: &World) -> Option<Finding> {
         return Some(Finding::new(reason.to_string()));
     }
     Some(Finding::new(warnings::ignored_window(w)?.to_string()).config(w, "--reset upgrade_window"))
+}
+
+pub(super) fn links(w: &World) -> Option<Finding> {
+    let faults = link_faults::all(w);
+    if !faults.is_empty() {
+        return Some(Finding::new(joined(faults, "; ")));
+    }
+    if !all_answer(w) {
+        return Some(Finding::unanswered(w));
+    }
+    // Each link needs a report from one of its ends.
+    let unreported = w.last_known().iter().filter(|member| !w.etcd.links.0.contains_key(&member.id));
+    (unreported.count() > 1)
+        .then(|| Finding::new("unknown, because the members' metrics cannot be read").run(w, "health"))
 }
 
 pub(super) fn same_data(w: &World, measured: &Measured) -> Option<Finding> {

@@ -27,6 +27,8 @@ impl Scene {
         w.zone = zone(0);
         w.peers.units.iter_mut().for_each(|(unit, peer)| peer.record.zone = zone(unit.number()));
         w.etcd.versions = members.iter().map(|member| (member.id, "3.6.16".parse().unwrap())).collect();
+        let ids = || w.last_known().iter().map(|member| member.id);
+        w.etcd.links.0 = ids().map(|id| (id, ids().collect())).collect();
         let measured = Measured {
             sync: Reading::Known(Duration::from_millis(10)),
             is_store_shared: Reading::Known(true),

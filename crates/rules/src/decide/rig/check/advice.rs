@@ -112,7 +112,8 @@ fn is_alive(w: &World, name: &str) -> bool {
     let members = || w.last_known().iter().filter(|member| member.name == name);
     let serves = members().any(|member| w.etcd.health.get(&member.id) == Some(&Health::Healthy));
     let leads = members().any(|member| w.own_status().is_some_and(|own| own.raft_leader == Some(member.id)));
-    name == w.member_name() || port_answers || serves || (leads && confirmed(w).is_ok())
+    let has_peer = members().any(|member| w.etcd.links.0.values().flatten().any(|peer| *peer == member.id));
+    name == w.member_name() || has_peer || port_answers || serves || (leads && confirmed(w).is_ok())
 }
 
 fn has_stopped_to_leave(w: &World, unit: &UnitName) -> bool {

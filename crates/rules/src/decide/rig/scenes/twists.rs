@@ -60,7 +60,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 36] = [
+pub(super) const TOLD: [Twist; 37] = [
     twist("the other units have rejected a configuration", |w| {
         for peer in w.juju.peers.units.values_mut() {
             peer.record.refused_config = Some(Refusal::new("debug", "it ended"));
@@ -84,6 +84,11 @@ pub(super) const TOLD: [Twist; 36] = [
         if let Ok(options) = &mut w.juju.options {
             options.defrag_window = crate::options::Calendar::parse("hourly");
         }
+    }),
+    twist("the other members are connected only to this one", |w| {
+        let Some(own) = w.own_status().map(|own| own.member) else { return };
+        let others = w.last_known().iter().filter(|member| member.id != own && w.is_healthy(member.id));
+        w.etcd.links.0 = others.map(|member| (member.id, [own].into())).collect();
     }),
     twist("the revocation list is missing", |w| {
         w.host.tls.port_trust.record.trust = crate::relations::port_trust::Anchor::SERVER_CA.into()

@@ -73,7 +73,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         }
         Step::RestartService => {
             model.check_turn_without_lock(w)?;
-            check_others(w, RestartKind::Plain)?;
+            check_others(&model.with_contacts(w), RestartKind::Plain)?;
             let stops_no_writes = model.lags(number) || model.needs_larger_quota(number);
             assert!(stops_no_writes || model.servers.down_beside(number) == 0, "two members restart at once");
             check_turn(model, number, w)?;
@@ -92,7 +92,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             set_aside(model, number)
         }
         Step::UpgradeSnap { target, .. } => {
-            check_others(w, RestartKind::Change)?;
+            check_others(&model.with_contacts(w), RestartKind::Change)?;
             assert_eq!(model.servers.down_beside(number), 0, "two members are replaced at once");
             model.before_stop(number, w)?;
             move_snap(model, number, target)
@@ -199,6 +199,7 @@ fn remove(model: &mut Model, number: Machine, member: MemberId, w: &World) -> Ou
     let through = cluster(model, number, w)?;
     model.watch_removal(through);
     model.watch_lag(through, "a removal", |servers| drop(servers.remove(through, member)));
+    model.watch_links(through, "a removal", |servers| drop(servers.remove(through, member)));
     model.servers.remove(through, member).map_err(StepError::Failed)
 }
 

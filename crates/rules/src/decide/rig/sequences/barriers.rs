@@ -40,12 +40,12 @@ impl Model {
     }
 
     pub fn contacts(&self, w: &World) -> BTreeMap<String, Contact> {
-        let own = self.units[&w.unit.number()].barrier;
-        targets(w).into_iter().map(|(name, target)| (name, self.contact(target, own))).collect()
+        targets(w).into_iter().map(|(name, target)| (name, self.contact(target, w.unit.number()))).collect()
     }
 
-    fn contact(&self, target: Target, own: Option<Barrier>) -> Contact {
-        let machine = machine_at(self, &target.client);
+    fn contact(&self, target: Target, asker: Machine) -> Contact {
+        let own = self.units[&asker].barrier;
+        let machine = machine_at(self, &target.client).filter(|at| !self.servers.are_partitioned(asker, *at));
         let theirs = machine.and_then(|number| self.units[&number].barrier);
         let server = machine.and_then(|number| self.servers.all.get(&number));
         let usual = match server.filter(|server| server.runs && !server.is_alone) {
@@ -57,6 +57,7 @@ impl Model {
         };
         let client = if theirs == Some(Barrier::ClientPort) { PortAnswer::Silent } else { usual };
         let peer = match (own, theirs) {
+            _ if machine.is_some_and(|at| self.servers.are_unlinked(asker, at)) => PortAnswer::Silent,
             (Some(Barrier::PeerPort), _) | (_, Some(Barrier::PeerPort)) => PortAnswer::Silent,
             (Some(Barrier::Certificates), _) if usual == PortAnswer::Open => PortAnswer::Rejects,
             _ => usual,
@@ -72,8 +73,12 @@ impl Model {
     pub fn judge_advice(&self, w: &World, status: &str) {
         let own = &self.units[&w.unit.number()];
         let is_audible = |unit: &Unit| {
-            let is_hidden =
-                own.barrier == Some(Barrier::PeerPort) && unit.barrier == Some(Barrier::ClientPort);
+            // Across a broken link, a unit can learn of a member only from a third one that is connected to it.
+            let has_witness =
+                || self.servers.disk(unit.number).is_some_and(|disk| self.links(w).is_connected(disk.member));
+            let is_hidden = (own.barrier == Some(Barrier::PeerPort)
+                && unit.barrier == Some(Barrier::ClientPort))
+                || (self.servers.are_partitioned(own.number, unit.number) && !has_witness());
             if is_hidden {
                 Excuse::HiddenMachine.grant();
             }

@@ -3,6 +3,7 @@
 use super::Op::{self, *};
 use super::deed::Pausing;
 use super::disk::Difference;
+use super::links::Dropped;
 use super::model::Model;
 use super::{deployed, play, play_on};
 use crate::hook_loop::bugs::LoopBug;
@@ -20,6 +21,7 @@ pub(super) enum Bug {
     OverlooksProgress,
     CountsLaggingAsHealthy,
     OverlooksDeletedFiles,
+    IgnoresLinks,
 }
 
 impl Bug {
@@ -31,6 +33,7 @@ impl Bug {
                 let lagging = w.etcd.health.values_mut().filter(|health| **health == Health::Lagging);
                 lagging.for_each(|health| *health = Health::Healthy);
             }
+            Bug::IgnoresLinks => w.etcd.links.0.clear(),
             Bug::OverlooksProgress => w.host.server.lifetime.is_catching_up = false,
             Bug::OverlooksDeletedFiles => w.host.disk.deleted = None,
             Bug::ForgetsStartupCheck => {
@@ -149,4 +152,21 @@ fn a_lagging_member_that_counts_as_healthy_is_caught() {
     ] {
         assert_caught(bug(Bug::CountsLaggingAsHealthy), &[Lag(1, true), change, Hook(unit)], expected);
     }
+}
+
+#[test]
+fn a_change_that_ignores_the_links_is_caught() {
+    for change in [ChangeOption, RollOut, Ask(0, Pausing::Restart), RemoveUnit(0)] {
+        let ops = [BreakLink(1, 2, Dropped::PeerPort), change, Hook(0)];
+        assert_caught(bug(Bug::IgnoresLinks), &ops, "needs the broken link");
+    }
+}
+
+#[test]
+#[should_panic(expected = "etcd/2 is up")]
+fn advice_that_ignores_the_links_is_caught() {
+    let mut model = deployed(3);
+    model.bug = Some(Bug::IgnoresLinks);
+    model.break_link([1, 2], Dropped::Everything);
+    model.hook(1);
 }

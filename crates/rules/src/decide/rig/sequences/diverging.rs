@@ -62,6 +62,7 @@ impl Model {
     /// The charm's comparison before a planned stop, and then the oracle's view of that stop.
     pub fn before_stop(&mut self, number: Machine, w: &World) -> Outcome {
         self.compare_before(Planned::Stop, w)?;
+        self.watch_links(number, "a planned stop", |servers| servers.stop(number));
         self.watch_lag(number, "a planned stop", |servers| servers.stop(number));
         if self.servers.all[&number].deleted.is_some() {
             self.fault.get_or_insert(format!("etcd/{number} is stopped although its files were deleted"));

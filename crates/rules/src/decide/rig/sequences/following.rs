@@ -68,7 +68,7 @@ impl Model {
         let problem = unit.told.clone().filter(|reason| reason.kind() != StatusKind::Active);
         let reported = problem
             .map(|reason| Reported { message: reason.into(), is_observable: unit.life == Life::Stays });
-        Diagnosis::of(&world(self, number, &run), reported).problems
+        Diagnosis::of(&self.with_contacts(&world(self, number, &run)), reported).problems
     }
 
     /// The remedies in the last answer, and in the opening of `health` on the units that are not active.
@@ -119,7 +119,10 @@ impl Model {
             Remedy::StartMachine(unit) => self.start_machine(unit.number()),
             Remedy::SeeLog { unit, .. } => self.fix_logged_cause(unit.number()),
             Remedy::CheckFirewall(unit) => self.named(unit).is_some_and(|unit| self.open_firewall(unit)),
-            Remedy::OpenPorts(ports) => ports.iter().any(|port| self.open_port(*port)),
+            Remedy::OpenPorts(ports) => {
+                ports.iter().any(|port| self.open_port(*port)) || self.servers.repair_link()
+            }
+            Remedy::CheckLink => self.servers.repair_link(),
             Remedy::CheckSpeed(unit) => self.named(unit).is_some_and(|unit| self.servers.slow.remove(&unit)),
             Remedy::CheckCertificates => self.lift(Barrier::Certificates),
             Remedy::Resume(unit) => self.run(unit.number(), Deed::Pausing(Pausing::Resume)),
@@ -133,6 +136,8 @@ impl Model {
             Remedy::IfLost { units, then, .. } => {
                 let units = Vec::from_iter(units.iter().filter_map(|unit| self.named(unit)));
                 units.iter().any(|unit| self.start_machine(*unit) || self.open_firewall(*unit))
+                    || (units.iter().any(|unit| self.servers.are_unlinked(on, *unit))
+                        && self.servers.repair_link())
                     || (units.iter().all(|unit| self.units[unit].is_lost) && self.follow_any(on, then, stake))
             }
             Remedy::IfInconsistent { units, needed, then } => {

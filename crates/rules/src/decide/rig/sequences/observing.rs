@@ -95,6 +95,9 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
     } else {
         Reading::Unknown("they were not tried".into())
     };
+    if w.needs_contacts() || w.needs_links() {
+        w.etcd.links = model.links(&w);
+    }
     w.host.software.tracked_channel = tracked_channel(model, &w);
     if let Some(bug) = model.bug {
         bug.distort(&mut w);
@@ -266,7 +269,8 @@ fn look(
     }
     let own_cluster = if let OwnServer::Answering(own) = &own_server { Some(own.cluster) } else { None };
     let cluster = asked.cluster.or(own_cluster);
-    let mut lists = others.into_iter().filter_map(|other| confirmed_by(model, other, cluster));
+    let reachable = others.into_iter().filter(|other| !model.servers.are_partitioned(unit.number, *other));
+    let mut lists = reachable.filter_map(|other| confirmed_by(model, other, cluster));
     let membership = match lists.find(|members| why_doubted(juju, host, members).is_none()) {
         Some(members) => Membership::Confirmed(members),
         None => Membership::Unconfirmed {
@@ -370,6 +374,7 @@ fn confirmed_by(model: &Model, machine: Machine, cluster: Option<ClusterId>) -> 
 fn health(model: &Model, asker: &Unit, member: &Member, cluster: Option<ClusterId>) -> Health {
     let Some(url) = member.client_urls.first() else { return Health::Unhealthy("has not started".into()) };
     let machine = machine_at(model, url).filter(|at| *at == asker.number || model.admits_hooks(*at));
+    let machine = machine.filter(|at| !model.servers.are_partitioned(asker.number, *at));
     let found = machine.and_then(|machine| serving(model, machine));
     match found.filter(|(server, _)| server.answers) {
         None => Health::Unhealthy("unreachable".into()),

@@ -40,7 +40,7 @@ impl Model {
 
     fn mark_paused(&mut self, number: Machine, is_forced: bool) -> Option<Deed> {
         let w = self.look(number)?;
-        pause_plan::pause(&w, is_forced).ok()?;
+        pause_plan::pause(&self.with_contacts(&w), is_forced).ok()?;
         if !is_forced {
             let through = cluster(self, number, &w).ok().filter(|_| !self.is_locked_for_pause())?;
             let line = self.servers.disk(through)?.line;

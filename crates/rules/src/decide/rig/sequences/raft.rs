@@ -12,6 +12,7 @@ use etcd_charm_ports::etcd::{ClusterId, Member, MemberId};
 
 use super::disk::Damage;
 pub(super) use super::disk::{Disk, Entry, Line};
+use super::links::BrokenLink;
 use crate::world::Deleted;
 
 /// A machine, by the number of its unit.
@@ -59,6 +60,7 @@ pub(super) struct Servers {
     cut: BTreeSet<Machine>,
     /// The machines with a slow disk or a slow link.
     pub slow: BTreeSet<Machine>,
+    pub broken_link: Option<BrokenLink>,
     born: u64,
     /// The writes that each history has acknowledged, and therefore must keep.
     pub owed: BTreeMap<Line, BTreeSet<u32>>,
@@ -100,17 +102,25 @@ impl Servers {
     /// The longest log of a history and the machine that has it, if most of its voters run.
     pub fn quorum(&self, line: Line) -> Option<(Machine, &Disk)> {
         let (leader, longest) = self.running(line).max_by_key(|(_, disk)| disk.log.len())?;
-        let voters = longest.voters();
-        let up = self.running(line).filter(|(_, disk)| voters.contains(&disk.member)).count();
-        (up * 2 > voters.len()).then_some((leader, longest))
+        (!self.electable(longest).is_empty()).then_some((leader, longest))
+    }
+
+    /// The running voters that are connected to a majority, according to the membership in this log.
+    fn electable(&self, log: &Disk) -> Vec<MemberId> {
+        let voters = log.voters();
+        let up = Vec::from_iter(self.running(log.line).filter(|(_, disk)| voters.contains(&disk.member)));
+        let reach =
+            |leader: Machine| up.iter().filter(|(other, _)| !self.are_unlinked(leader, *other)).count();
+        up.iter()
+            .filter(|(machine, _)| reach(*machine) * 2 > voters.len())
+            .map(|(_, disk)| disk.member)
+            .collect()
     }
 
     /// The member that received raft leadership, or the first one that can have it.
     pub fn raft_leader(&self, line: Line) -> Option<MemberId> {
         let (_, disk) = self.quorum(line)?;
-        let voters = disk.voters();
-        let votes = |id: &MemberId| voters.contains(id);
-        let able: Vec<MemberId> = self.running(line).map(|(_, disk)| disk.member).filter(votes).collect();
+        let able = self.electable(disk);
         let named = self.leaders.get(&line).copied().filter(|named| able.contains(named));
         named.or(able.first().copied())
     }
@@ -129,7 +139,12 @@ impl Servers {
     /// The quorum behind the server on this machine, if it runs.
     pub fn quorum_of(&self, machine: Machine) -> Option<(Machine, &Disk)> {
         let server = self.all.get(&machine).filter(|server| server.runs && !self.is_cut_off(machine))?;
-        self.quorum(server.disk.as_ref()?.line)
+        let line = server.disk.as_ref()?.line;
+        let mut unlinked = self.running(line).filter(|(other, _)| self.are_unlinked(machine, *other));
+        if unlinked.any(|(_, disk)| Some(disk.member) == self.raft_leader(line)) {
+            return None;
+        }
+        self.quorum(line)
     }
 
     /// How many other voters are down while this machine's cluster has a quorum.
@@ -152,7 +167,7 @@ impl Servers {
     }
 
     /// Brings every running member up to date with its quorum. One that was removed exits.
-    fn settle(&mut self) {
+    pub fn settle(&mut self) {
         let running: Vec<Machine> = self.all.iter().filter(|(_, one)| one.runs).map(|(at, _)| *at).collect();
         for machine in running {
             if self.is_turned_away(machine) {

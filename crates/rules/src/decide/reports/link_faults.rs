@@ -1,0 +1,37 @@
+//! The connections between running members that fail, for `health` and `checkup`. The cluster may serve in spite of
+//! them, but it tolerates fewer failures.
+
+use etcd_charm_ports::etcd::Member;
+
+use crate::decide::wording::voters;
+use crate::remedy::{Advice, Remedy, advise, joined};
+use crate::world::World;
+use crate::world::naming::unit_or_name;
+
+/// The world must have its contacts.
+pub(super) fn all(w: &World) -> Vec<Advice> {
+    broken_links(w).into_iter().chain(closed_ports(w)).collect()
+}
+
+fn broken_links(w: &World) -> Option<Advice> {
+    let links = &w.etcd.links;
+    let is_running = |member: &&Member| links.0.contains_key(&member.id) || links.is_connected(member.id);
+    let broken = links.broken_among(&Vec::from_iter(voters(w.members()?).filter(is_running)));
+    if broken.is_empty() {
+        return None;
+    }
+    let pairs = broken.iter().map(|pair| pair.map(|member| unit_or_name(w, member)).join(" and "));
+    let pairs = joined(pairs, ", or between ");
+    Some(advise!("there is no connection between {pairs}, although they are running; {}", Remedy::CheckLink))
+}
+
+fn closed_ports(w: &World) -> Option<Advice> {
+    let closed = w.closed_peer_ports();
+    let port = closed.first()?.port;
+    let units = joined(closed.iter().map(|closed| unit_or_name(w, closed.member)), " and ");
+    let own = &w.unit;
+    Some(advise!(
+        "{own} cannot open a connection to the peer port of {units}, so it could not reconnect after a restart; {}",
+        Remedy::OpenPorts(vec![port])
+    ))
+}
