@@ -1,5 +1,6 @@
 //! `health`: what is wrong and what to do, then how every member answers when asked directly.
 
+mod clients;
 mod details;
 mod members;
 mod observation;
@@ -32,7 +33,13 @@ pub(super) async fn run(call: Call<'_>, mut seen: Result<Seen>) -> Result<Report
     let restored_by_hand = known_world.and_then(manual_restore::status).map(|reason| reason.to_string());
     let verdict = restored_by_hand.or_else(|| why_unhealthy(&look));
 
+    let clients = match known_world {
+        Some(world) => clients::look(world).await,
+        None => clients::Clients::default(),
+    };
+
     let mut results = measured;
+    results.extend(clients.results);
     results.extend(known_world.map(details::of_world).unwrap_or_default());
     if !matches!(look.etcd.membership, Membership::NobodyToAsk) {
         results.extend(details::of_machine(&look).await);
@@ -48,6 +55,7 @@ pub(super) async fn run(call: Call<'_>, mut seen: Result<Seen>) -> Result<Report
     if problems.is_empty() {
         problems.extend(verdict.clone());
     }
+    problems.splice(..0, clients.exhaustion);
     let opening = opening(&problems, &warnings(&diagnosis, &status, &results), &status);
     // Juju sorts the results by name, and shows the log before them.
     for line in opening.iter().chain(&members::table(&answers, &look, known_world)) {

@@ -4,12 +4,11 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use etcd_charm_ports::network;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-/// The pause between two questions to etcd, and the time limit of each.
+/// The pause between two questions to etcd.
 const EVERY: Duration = Duration::from_secs(5);
 
 static LATEST: Mutex<Option<bool>> = Mutex::new(None);
@@ -21,19 +20,12 @@ pub(super) fn latest() -> Option<bool> {
 
 /// Asks etcd at this URL for its health, for ever, and keeps the latest verdict. No answer counts as unhealthy.
 pub(super) async fn follow(url: &str) -> Result<()> {
-    let address = url.strip_prefix("http://").with_context(|| format!("cannot query {url:?}"))?;
     loop {
-        let is_healthy = matches!(timeout(EVERY, ask(address)).await, Ok(Ok(true)));
+        let response = network::http_get(url, "/health").await;
+        let is_healthy = response.is_ok_and(|text| text.contains(r#""health":"true""#));
         if let Ok(mut latest) = LATEST.lock() {
             *latest = Some(is_healthy);
         }
         sleep(EVERY).await;
     }
-}
-
-async fn ask(address: &str) -> std::io::Result<bool> {
-    let (mut stream, mut answer) = (network::connect(address).await?, String::new());
-    stream.write_all(b"GET /health HTTP/1.0\r\n\r\n").await?;
-    stream.take(4096).read_to_string(&mut answer).await?;
-    Ok(answer.contains(r#""health":"true""#))
 }

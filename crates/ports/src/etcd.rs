@@ -14,6 +14,7 @@ mod channel;
 pub mod cipher_suites;
 mod client;
 mod config;
+mod connection_log;
 mod damage;
 mod database;
 mod error;
@@ -52,6 +53,7 @@ pub use config::{
     ClientTls, ClusterState, Compaction, ConfigError, EarlierFile, OnDisk, Settings, Topic, changed_settings,
     is_own_config, quota_bytes, read_config, same_at_run_time, set_by_hand,
 };
+pub use connection_log::{RejectedClient, last_peer_error, rejected_clients};
 pub use damage::{Exit, damage, damage_in_wal, failed_startup_check, last_exit, was_removed};
 #[cfg(any(test, feature = "testing"))]
 pub use database::fixtures;
@@ -67,7 +69,7 @@ pub use lock::{Holder, Lock, Taken};
 pub use log::{telling, telling_of_last_run};
 pub use maintenance::{Downgrade, patience};
 pub use member::{Alarm, AlarmKind, ClusterId, IdError, Member, MemberId, MemberStatus};
-pub use metrics::ServerMetrics;
+pub use metrics::{OpenFiles, ServerMetrics};
 pub use own::own_urls;
 pub use probe::{PortAnswer, probe};
 pub use reach::reach;

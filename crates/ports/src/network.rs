@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::future::select_ok;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::process::{ProcessError, Run};
@@ -19,6 +20,23 @@ const CONNECTING: Duration = Duration::from_secs(10);
 /// No more of a name's addresses than this are used.
 const ADDRESSES_MAX: usize = 16;
 const NSSWITCH: &str = "/etc/nsswitch.conf";
+
+/// The time limit and the size limit of a plain HTTP request.
+const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
+const HTTP_BYTES_MAX: u64 = 8 << 20;
+
+/// The response of a plain HTTP server on this machine, including its headers.
+pub async fn http_get(url: &str, path: &str) -> Result<String> {
+    let address = url.strip_prefix("http://").ok_or_else(|| Error::other(format!("cannot query {url:?}")))?;
+    let request = async {
+        let mut stream = connect(address).await?;
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await?;
+        let mut response = String::new();
+        stream.take(HTTP_BYTES_MAX).read_to_string(&mut response).await?;
+        Ok(response)
+    };
+    tokio::time::timeout(HTTP_TIMEOUT, request).await?
+}
 
 /// The addresses of a host, in the order in which the machine prefers them; never none. An address stands for itself,
 /// with or without brackets.
@@ -99,6 +117,7 @@ async fn first_to_accept(addresses: &[IpAddr], port: u16) -> Result<TcpStream> {
 mod tests {
     use std::net::{Ipv4Addr, Ipv6Addr};
 
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
     use super::*;

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result};
 
 use super::client::Client;
 use super::member::MemberId;
+use crate::network;
 
 /// The number of syncs of the write-ahead log.
 pub(super) const SYNC_COUNT: &str = "etcd_disk_wal_fsync_duration_seconds_count";
@@ -29,10 +30,7 @@ pub struct ServerMetrics {
 
 impl ServerMetrics {
     fn parse(text: &str) -> Result<ServerMetrics> {
-        let number = |series: &str| {
-            let found = value(text, series).map(|value| value as u64);
-            found.with_context(|| format!("the member does not report {series}"))
-        };
+        let number = |series: &str| number(text, series);
         Ok(ServerMetrics {
             started_s: number("process_start_time_seconds")?,
             leader_changes: number("etcd_server_leader_changes_seen_total")?,
@@ -41,6 +39,28 @@ impl ServerMetrics {
             watchers: number("etcd_debugging_mvcc_watcher_total")?,
         })
     }
+}
+
+/// A server's open files, most of which are connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OpenFiles {
+    /// How many are open.
+    pub count: u64,
+    /// The limit. etcd stops accepting clients 150 below it.
+    pub limit: u64,
+}
+
+impl OpenFiles {
+    /// Asks the plain listener for metrics, which still responds when the client port accepts no more connections.
+    pub async fn read(url: &str) -> Result<OpenFiles> {
+        let text = network::http_get(url, "/metrics").await?;
+        Ok(OpenFiles { count: number(&text, "process_open_fds")?, limit: number(&text, "process_max_fds")? })
+    }
+}
+
+fn number(text: &str, series: &str) -> Result<u64> {
+    let found = value(text, series).map(|value| value as u64);
+    found.with_context(|| format!("the member does not report {series}"))
 }
 
 /// The value of one series in Prometheus' text format.
@@ -67,6 +87,11 @@ impl Client {
     /// The members to which this server has raft connections. `None` if it does not say, or is not `member`.
     pub async fn active_peers(&self, member: MemberId) -> Result<Option<BTreeSet<MemberId>>> {
         Ok(active_peers(&self.metrics().await?, member))
+    }
+
+    /// Counts the leases, for which etcd has no metric.
+    pub async fn lease_count(&self) -> Result<usize> {
+        Ok(self.call("lease list", async |mut client| client.leases().await).await?.leases().len())
     }
 
     /// Reads the server's metrics, which needs no quorum.

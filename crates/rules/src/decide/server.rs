@@ -4,7 +4,7 @@ pub(crate) mod addresses;
 pub(crate) mod blame;
 pub mod defragmentation;
 pub(crate) mod fallback;
-pub(crate) mod metrics;
+pub mod metrics;
 pub(crate) mod new_peer_port;
 pub mod ports;
 pub mod retry;

@@ -19,7 +19,7 @@ pub(super) fn listeners(w: &World, options: &Options) -> Option<Vec<String>> {
 
 /// Where programs on this machine read etcd's metrics. That goes by etcd's configuration file if it says so, since
 /// the server may not have followed the options.
-pub(crate) fn url(w: &World) -> Option<String> {
+pub fn url(w: &World) -> Option<String> {
     let wanted = || local_port(w, w.options.as_ref().ok()?);
     configured_port(w).or_else(wanted).map(local_url)
 }
