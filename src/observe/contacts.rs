@@ -7,7 +7,7 @@ use etcd_charm_ports::etcd::{Credentials, PortAnswer, probe};
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::paths::port_trust::{MEMBER, PEERS};
 use etcd_charm_rules::world::contact::{Contact, Target, targets};
-use etcd_charm_rules::world::{Host, Reading, World};
+use etcd_charm_rules::world::{Host, Reading, Service, World};
 use futures_util::future::join_all;
 
 /// A machine that is up accepts or refuses a connection at once. This leaves time to repeat a lost packet.
@@ -27,6 +27,9 @@ pub async fn with_contacts(mut world: World) -> World {
     world.etcd.contacts = Reading::Known(contacts(&world, &shown).await);
     // The links are read last, because etcd takes five seconds to notice that a peer has gone silent.
     world.etcd.links = super::links_now(&world).await;
+    if world.members().is_none() && world.host.server.service == Service::Running {
+        world.host.server.lifetime.peer_error = super::service::last_peer_error().await;
+    }
     world
 }
 

@@ -18,6 +18,8 @@ const SILENT_S: u64 = 5;
 const CLOSING: Duration = Duration::from_secs(1);
 /// How long after an automatic restart hooks look for its cause, in seconds. Juju runs `update-status` at least hourly.
 const RECENT_RESTART_S: u64 = 2 * 3600;
+/// etcd repeats its errors about unreachable members every few seconds.
+const RECENT_PEER_ERROR_S: u64 = 120;
 const NO_REASON: &str = "no reason in its log";
 
 /// etcd's service.
@@ -166,6 +168,11 @@ pub async fn log_excerpt_since_start() -> String {
     } else {
         etcd::telling_of_last_run(&log).unwrap_or_else(|| NO_REASON.to_owned())
     }
+}
+
+/// The server's last error about another member, if that is recent.
+pub(super) async fn last_peer_error() -> Option<String> {
+    etcd::last_peer_error(&log().await, clock::now_s().saturating_sub(RECENT_PEER_ERROR_S))
 }
 
 /// How the server's previous run ended, if the end of its log still shows that.

@@ -14,6 +14,7 @@ pub mod data;
 mod delay;
 pub mod disasters;
 pub mod members;
+mod network;
 mod outcome;
 pub mod reports;
 #[cfg(any(test, feature = "testing"))]

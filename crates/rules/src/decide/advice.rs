@@ -7,6 +7,7 @@ use etcd_charm_ports::juju::UnitName;
 
 use super::disasters::survey::may_have_data;
 use super::members::{healing, startup_check};
+use super::network;
 use super::symptoms::Symptom;
 use super::wording::voters;
 use crate::reason::{HealthReason, Reason};
@@ -196,11 +197,7 @@ pub(super) fn about_voters(w: &World) -> Advice {
     }
     let others = Vec::from_iter(voters.sound.iter().filter(|unit| **unit != w.unit));
     if voters.sound.len() >= quorum(voter_count(w, units_with_voters(w).len() + 1)) {
-        return if others.is_empty() {
-            see_log(w).into()
-        } else {
-            Advice::list(others.iter().map(|unit| about_living(w, unit)))
-        };
+        return about_sound_majority(w, &others);
     }
     // Neither action runs beside a member that is only paused.
     if let Some(unit) = others.iter().find(|unit| is_paused(w, &unit.member_name())) {
@@ -210,6 +207,18 @@ pub(super) fn about_voters(w: &World) -> Advice {
         Some(survivor) => about_recovery(survivor, &voters),
         None => about_restore(w, &voters),
     }
+}
+
+/// Enough members are alive and have their data, so something else keeps them from forming a quorum.
+fn about_sound_majority(w: &World, others: &[&UnitName]) -> Advice {
+    if others.is_empty() {
+        return see_log(w).into();
+    }
+    if network::have_all_moved(w) {
+        return network::about_new_addresses(w);
+    }
+    let running = network::is_majority_running(w).then(|| network::about_running_majority(w));
+    Advice::list(running.into_iter().chain(others.iter().map(|unit| about_living(w, unit))))
 }
 
 /// This unit is most likely just cut off. But a lost unit cannot withdraw its report of a quorum.

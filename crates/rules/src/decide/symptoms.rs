@@ -2,7 +2,7 @@
 
 use etcd_charm_ports::etcd::Member;
 
-use super::advice;
+use super::{advice, network};
 use crate::reason::Short;
 use crate::remedy::joined;
 use crate::world::contact::{ConnectionFault, Contact};
@@ -58,6 +58,12 @@ pub(super) fn of_members(w: &World, members: &[&Member]) -> Short {
 
 /// The short form for the cause of a lost quorum. The survivors are unhealthy too, but show no symptom.
 pub(super) fn of_lost_quorum(w: &World) -> Short {
+    if network::have_all_moved(w) {
+        return Short::new("all machines have new addresses").then("run recover-quorum for the steps");
+    }
+    if network::is_majority_running(w) {
+        return Short::new("a majority is running").then("if this lasts, check the network and the MTU");
+    }
     let units = advice::units_with_voters(w);
     let all = units
         .iter()

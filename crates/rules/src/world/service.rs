@@ -44,6 +44,8 @@ pub struct Lifetime {
     pub reading_s: u64,
     /// Its last log message; only read if it exits repeatedly or has been silent for a while.
     pub words: Option<String>,
+    /// Its last error about another member. The log is read for this only without a quorum.
+    pub peer_error: Option<String>,
     /// systemd has not given up: it keeps restarting the server, with its current files.
     pub is_retried: bool,
     /// It keeps exiting because systemd cannot set up its sandbox.

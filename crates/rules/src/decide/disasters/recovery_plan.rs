@@ -21,7 +21,7 @@ use super::survey::Survey;
 use super::{recovery_marks, restoring, revision};
 use crate::decide::members::{etcd_users, healing, leaving};
 use crate::decide::versions::outdated;
-use crate::decide::{advice, wording};
+use crate::decide::{advice, network, wording};
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::state::recovery::Premises;
@@ -226,7 +226,7 @@ fn why_not_lost(
             Remedy::RunAgain
         ));
     }
-    if present > voters / 2 && voters > 0 {
+    if present > voters / 2 && voters > 0 && !network::have_all_moved(world) {
         return Some(advise!(
             "{present} of {} are responding, which is a quorum: wait until they have elected a raft leader, \
              then run the health action",
@@ -301,6 +301,14 @@ fn why_not_agreed(world: &World, survey: &Survey, consent: &Consent) -> Option<A
     if up.len() > voters / 2 && up.len() > 1 && !recovery_marks::predates_recovery(world) {
         let all = joined(&up, " and ");
         up.remove(&world.unit);
+        if network::have_all_moved(world) {
+            // The command skips the comparison of the logs, so it is printed only once that is up to date.
+            return why_outdated(world, survey, without).or(Some(advise!(
+                "all machines have new addresses, so the members cannot form a quorum; this unit has the latest \
+                 data, and the others will rejoin with a copy of it; {}",
+                give_up(world, without, up)
+            )));
+        }
         return Some(advise!(
             "{all} are up and have their data, so they will form a quorum once etcd has started on them: \
              wait for that, or check their statuses; only if etcd cannot start on the other units: {}",
@@ -333,6 +341,10 @@ fn why_not_agreed(world: &World, survey: &Survey, consent: &Consent) -> Option<A
             confirm(world, without, [])
         ));
     }
+    why_outdated(world, survey, without)
+}
+
+fn why_outdated(world: &World, survey: &Survey, without: &BTreeSet<UnitName>) -> Option<Advice> {
     survey.outdated(without).map(|unit| {
         advise!(
             "etcd on {unit} is not responding, and its write-ahead log may have grown since the unit last \
