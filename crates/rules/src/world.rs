@@ -12,6 +12,7 @@ mod certificates;
 pub mod changes;
 pub mod ciphers;
 mod clients;
+pub mod clock;
 pub mod comparison;
 mod config_file;
 pub mod consistency;

@@ -20,7 +20,7 @@ use crate::relations::changes;
 use crate::relations::csr::CsrReplies;
 use crate::step::{Step, StepKind};
 use crate::world::limits::CERTIFICATE_LAST_DAYS;
-use crate::world::{AuthorityReply, Credentials, InstalledCertificates, Unread, World};
+use crate::world::{AuthorityReply, Credentials, InstalledCertificates, Unread, World, clock};
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     // Without a certificate nothing can continue; with one, nothing else has to wait for its replacement.
@@ -44,6 +44,9 @@ fn take(w: &World) -> Option<Next> {
 
 /// Problems with the authority, whether or not etcd is running already.
 pub(crate) fn trouble(w: &World) -> Option<Reason> {
+    if clock::is_behind_others(w) {
+        return Some(CertificateReason::ClockBehind.into());
+    }
     let authority = match &w.authority.relation {
         _ if w.authority.is_internal() => "the internal CA",
         Some((_, authority)) => authority,

@@ -63,6 +63,11 @@ reasons! {
             certificates.",
         remedy: "Repair the certificate provider, or [switch to another \
             CA](../how-to/certificates.md#switch-to-another-ca). etcd will then recover automatically.";
+    ClockBehind
+        Blocked: "This unit's clock seems far behind, because a CA is not valid yet by it: check the clock",
+        meaning: "The other members have not reported the same, so the charm keeps its CAs.",
+        remedy: "Correct the clock. If it is right, the CA was created with a wrong clock, and the leader will \
+            replace it once a majority of the members has run a hook.";
     NotSigned { error: String }
         Blocked: "The internal CA: {error}",
         short: "The internal CA cannot issue certificates",

@@ -53,6 +53,8 @@ pub struct UnitRecord {
     pub inquiry: Option<u64>,
     /// `sees-quorum`: it has a quorum, although another unit has none.
     pub sees_quorum: bool,
+    /// `sees-future-ca`: one of the charm's CAs is not valid yet by its clock.
+    pub sees_future_ca: bool,
     /// `member-data`: it was a member, and nothing is left of its data, or only an earlier state.
     pub is_data_lost: bool,
     /// `member-damage`: what is wrong with its data, which can therefore not serve.
@@ -142,6 +144,7 @@ impl UnitRecord {
             log: text(LOG).and_then(|log| log.parse().ok()),
             inquiry: text(INQUIRY).and_then(|number| number.parse().ok()),
             sees_quorum: text("sees-quorum").is_some(),
+            sees_future_ca: text("sees-future-ca").is_some(),
             is_data_lost: text("member-data").is_some(),
             is_paused: text(PAUSED).is_some(),
             damage: text("member-damage"),
@@ -197,6 +200,7 @@ impl UnitRecord {
             (RECOVERY.to_owned(), self.mark.as_ref().map(ToString::to_string)),
             (LOG.to_owned(), self.log.as_ref().map(ToString::to_string)),
             (INQUIRY.to_owned(), self.inquiry.map(|number| number.to_string())),
+            ("sees-future-ca".to_owned(), self.sees_future_ca.then(|| "yes".to_owned())),
             ("sees-quorum".to_owned(), self.sees_quorum.then(|| "yes".to_owned())),
             ("member-data".to_owned(), self.is_data_lost.then(|| "lost".to_owned())),
             ("member-damage".to_owned(), self.damage.clone()),
@@ -330,6 +334,7 @@ mod tests {
             log: "3 4711".parse().ok(),
             inquiry: Some(2),
             sees_quorum: true,
+            sees_future_ca: true,
             is_data_lost: true,
             is_paused: true,
             next_peer_url: Some("https://10.0.0.1:2390".into()),
@@ -346,7 +351,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 29);
+        assert_eq!(written.len(), 30);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

@@ -16,8 +16,8 @@ use crate::relations::access::{AccessList, Grant, Holder, successor};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, generation};
-use crate::world::World;
 use crate::world::renewal::PairState;
+use crate::world::{World, clock};
 
 /// The key of the grant for the shared pair, which `package-client-credentials` packs when it is given no name.
 pub(crate) const SHARED: &str = "shared";
@@ -58,6 +58,9 @@ pub fn current(w: &World) -> AccessList {
 /// Whether a new generation is needed: the access list has none, or its member CA is due, unreadable, or not valid yet
 /// because a clock was wrong when it was created.
 pub(super) fn wants_authorities(w: &World, access: &AccessList) -> bool {
+    if access.authorities.is_some() && clock::is_behind_others(w) {
+        return false;
+    }
     access
         .authorities
         .as_ref()

@@ -2,6 +2,7 @@
 
 mod ca_schedule;
 mod clients;
+mod clock;
 mod expiry;
 
 use std::collections::BTreeSet;

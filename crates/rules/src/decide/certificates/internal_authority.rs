@@ -16,8 +16,8 @@ use crate::reason::AccessTrouble;
 use crate::relations::authority::{AuthorityRecord, KEY, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::step::{Step, StepKind};
-use crate::world::World;
 use crate::world::renewal::PairState;
+use crate::world::{World, clock};
 
 /// After a boot some machines need a while to set their clock; at most this many seconds.
 const CLOCK_IS_SET_BY_S: u64 = 600;
@@ -82,9 +82,12 @@ fn may_have_no_signer(w: &World) -> bool {
     is_leaving && w.attempts.failed(StepKind::SignOwn).is_none()
 }
 
-/// Right after a boot, certificates in use seem to be from the future. New ones would have expired by the
-/// time the clock is right.
+/// Certificates in use seem to be from the future, right after a boot or only on this unit. New ones would have expired
+/// by the time the clock is right.
 fn is_clock_behind(w: &World) -> bool {
+    if clock::is_behind_others(w) {
+        return true;
+    }
     let Some(own) = w.host.tls.credentials.as_ref().filter(|_| w.machine_up_s < CLOCK_IS_SET_BY_S) else {
         return false;
     };

@@ -31,7 +31,9 @@ use crate::relations::{Changes, Endpoint, PairIn, changes, etcd_client, for_join
 use crate::state::snapd_options;
 use crate::step::StepKind;
 use crate::world::by_hand::ByHand;
-use crate::world::{Data, Reading, Related, V2Store, World, history, quota_restart, recoveries, versions};
+use crate::world::{
+    Data, Reading, Related, V2Store, World, clock, history, quota_restart, recoveries, versions,
+};
 
 /// After a run of this many seconds, other units may have stopped waiting for its restart. Well below their
 /// patience, since their hooks may have begun earlier.
@@ -231,6 +233,7 @@ fn own_record(w: &World) -> UnitRecord {
             log: log_end(w, &record),
             inquiry: inquiry(w, &record),
             sees_quorum: false,
+            sees_future_ca: clock::sees_future_ca(w),
             is_data_lost: loss::is_own(w) || is_set_back(w),
             is_paused: w.is_paused(),
             damage: healing::damage_of_voter(w),
@@ -261,6 +264,7 @@ fn own_record(w: &World) -> UnitRecord {
         log: log_end(w, &w.own_record()),
         inquiry: inquiry(w, &w.own_record()),
         sees_quorum: sees_quorum(w),
+        sees_future_ca: clock::sees_future_ca(w),
         is_data_lost: false,
         is_paused: false,
         damage: None,

@@ -322,6 +322,7 @@ pub fn peer_of(unit: &etcd_charm_ports::juju::UnitName) -> Peer {
             log: None,
             inquiry: None,
             sees_quorum: false,
+            sees_future_ca: false,
             is_data_lost: false,
             fails_startup_check: false,
             divergence: None,
