@@ -11,7 +11,8 @@ health:
     It reports each member's disk sync latency, memory, watchers and uptime, and its leader changes and slow syncs since
     it started. For this unit, it reports the free disk space, the size of the write-ahead log, the copies of old data
     and, with `bin-source`, any systemd sandbox settings that the machine does not support. It warns about slow disks,
-    frequent elections, low disk space, and named client certificates that expire soon.
+    frequent elections, low disk space, broken links between members, and named client certificates that expire soon.
+    `clients` has the connections that this unit's member has recently rejected, its open files and the number of leases.
   params: {}
   additionalProperties: false
 snapshot:

@@ -16,6 +16,7 @@ fn one_unit_is_related_to_the_authority_before_it_is_up(kind: Kind) {
     a_wrong_option_blocks_and_is_mended(&model);
     patches::an_application_without_a_channel_is_told_how_to_get_patches(&model, kind);
     echoes::a_value_of_any_size_and_form_is_shown_in_one_short_line(&model);
+    crate::network::a_rejected_client_is_named_but_a_probe_is_not(&model);
     model.assert_no_hook_failed();
 }
 

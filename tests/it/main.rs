@@ -52,6 +52,7 @@ mod maintenance;
 mod manual_restore;
 mod migrating;
 mod monitoring;
+mod network;
 mod options;
 #[cfg(target_arch = "x86_64")]
 mod outdated;
