@@ -11,7 +11,7 @@ use etcd_charm_ports::etcd::{
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_rules::decide;
 use etcd_charm_rules::step::Defragmentation;
-use etcd_charm_rules::world::{Attempts, Health, Host, OwnServer, World};
+use etcd_charm_rules::world::{Attempts, Health, Host, OwnServer, World, quorum};
 
 use crate::act;
 use crate::observe::{self, Facts, Local};
@@ -126,6 +126,17 @@ impl Cluster {
         let widest = candidates.iter().map(reach).max()?;
         let best = Vec::from_iter(candidates.iter().copied().filter(|member| reach(member) == widest));
         observe::fastest(&best, &self.credentials).await
+    }
+
+    /// Why the links do not allow these healthy members to be taken out of service in turn.
+    pub async fn why_one_is_needed(&self, targets: &Targets) -> Option<String> {
+        let members = Vec::from_iter(targets.members.iter().map(|(member, _)| member.clone()));
+        if members.len() < 3 {
+            return None;
+        }
+        let links = observe::links_of(&Vec::from_iter(&members), &self.credentials).await;
+        let health = members.iter().map(|member| (member.id, Health::Healthy)).collect();
+        members.iter().find_map(|member| quorum::why_not_stop(member.id, &members, &health, &links))
     }
 
     /// Starts maintenance, for `unit`, unless another one is already doing it.

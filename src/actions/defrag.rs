@@ -135,7 +135,12 @@ pub(super) async fn targets(cluster: &Cluster) -> Result<Targets> {
     let surveyed = cluster.survey().await?;
     let alarms = cluster.client.alarms().await.context("cannot list the alarms")?;
     let is_full = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace && alarm.fenced_by().is_none());
-    Targets::choose(surveyed, is_full).map_err(|why| anyhow!("cannot defragment now: {why}; {LOOK_FIRST}"))
+    let refusal = |why| anyhow!("cannot defragment now: {why}; {LOOK_FIRST}");
+    let targets = Targets::choose(surveyed, is_full).map_err(refusal)?;
+    if !is_full && let Some(why) = cluster.why_one_is_needed(&targets).await {
+        return Err(refusal(why));
+    }
+    Ok(targets)
 }
 
 /// By name, with the raft leader last.

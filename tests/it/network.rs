@@ -59,8 +59,10 @@ fn a_broken_link_keeps_the_third_member_up(model: &Model) {
     drop_packets(model, &ends[0], &format!("match ip dst {}", address(model, &ends[1])));
     let named = format!("there is no connection between {} and {}", ends[0], ends[1]);
     wait_until("the broken link", || links(model, &leader).starts_with(&named));
-    let refusal = model.failing_action(&leader, &["pause"]);
-    assert!(refusal.contains("are not connected to each other"), "{refusal}");
+    for action in ["pause", "defrag"] {
+        let refusal = model.failing_action(&leader, &[action]);
+        assert!(refusal.contains("are not connected to each other"), "{refusal}");
+    }
     let status = model.check(&ends[0]).shown(&ends[0]);
     assert!(status.contains("firewall") && !status.contains("remove-unit"), "{status}");
     repair(model, &ends[..1]);

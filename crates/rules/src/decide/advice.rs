@@ -212,7 +212,9 @@ pub(super) fn about_voters(w: &World) -> Advice {
 /// Enough members are alive and have their data, so something else keeps them from forming a quorum.
 fn about_sound_majority(w: &World, others: &[&UnitName]) -> Advice {
     if others.is_empty() {
-        return see_log(w).into();
+        // This member may have been removed, and be cut off from the only one that remains.
+        let remaining = units_with_voters(w).into_iter().map(|unit| about_living(w, &unit));
+        return Advice::list(remaining.chain([see_log(w).into()]));
     }
     if network::have_all_moved(w) {
         return network::about_new_addresses(w);

@@ -112,7 +112,7 @@ fn what_is_counts_and_not_what_is_configured() {
         it.w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
         it.w.etcd.versions.remove(&MemberId(102));
     };
-    assert_eq!(not_ok(stopped), ["voters", "room", "etcd"]);
+    assert_eq!(not_ok(stopped), ["links", "voters", "room", "etcd"]);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn unknown_is_never_ok() {
     assert_eq!(not_ok(|it| it.w.peers.units.clear()), ["zones"]);
     assert_eq!(not_ok(|it| it.w.now_s += 3600), ["backups-taken", "backups-drilled"]);
     let no_quorum = Membership::Unconfirmed { cause: "timed out".into(), last_known: three() };
-    assert_eq!(not_ok(|it| it.w.etcd.membership = no_quorum), ["voters", "zones", "room", "etcd"]);
+    assert_eq!(not_ok(|it| it.w.etcd.membership = no_quorum), ["links", "voters", "zones", "room", "etcd"]);
 }
 
 #[test]

@@ -156,7 +156,7 @@ fn a_lagging_member_that_counts_as_healthy_is_caught() {
 
 #[test]
 fn a_change_that_ignores_the_links_is_caught() {
-    for change in [ChangeOption, RollOut, Ask(0, Pausing::Restart), RemoveUnit(0)] {
+    for change in [ChangeOption, RollOut, Ask(0, Pausing::Restart)] {
         let ops = [BreakLink(1, 2, Dropped::PeerPort), change, Hook(0)];
         assert_caught(bug(Bug::IgnoresLinks), &ops, "needs the broken link");
     }

@@ -215,6 +215,11 @@ impl Model {
             return true;
         }
         // A joiner's log names the peer that it cannot reach, and why.
+        let is_learner = self.servers.disk(number).is_some_and(|disk| !disk.voters().contains(&disk.member));
+        let is_cut_off = self.units.keys().any(|other| self.servers.are_unlinked(number, *other));
+        if is_learner && is_cut_off && self.units[&number].life == Life::Stays {
+            return self.servers.repair_link();
+        }
         self.servers.disk(number).is_none()
             && (self.lift(Barrier::PeerPort)
                 || self.lift(Barrier::Certificates)

@@ -70,7 +70,10 @@ impl Model {
                     && !self.servers.is_cut_off(*machine)
                     && !self.servers.are_unlinked(*machine, other)
             };
-            let peers = self.servers.running(disk.line).filter(|(other, _)| is_peer(*other));
+            let peers = self
+                .servers
+                .running(disk.line)
+                .filter(|(other, peer)| is_peer(*other) && disk.lists(peer.member));
             links.0.insert(disk.member, peers.map(|(_, peer)| peer.member).collect());
         }
         links
@@ -152,4 +155,10 @@ fn raft_leadership_goes_to_a_member_that_reaches_all_others() {
     assert_eq!(successors, [3, 4].map(|unit| model.servers.disk(unit).unwrap().member));
     model.run(0, Deed::Pausing(PAUSE));
     assert!(model.units[&0].host.server.is_paused);
+}
+
+#[test]
+fn a_removed_member_that_is_cut_off_from_the_last_voter_has_a_way_out() {
+    let ops = [Op::BreakLink(0, 2, Dropped::Everything), Op::RemoveUnit(1), Op::RemoveUnit(2)];
+    assert_eq!(super::play(3, &ops), Ok(()));
 }
