@@ -11,6 +11,7 @@ mod download;
 mod fence;
 mod files;
 mod first_answer;
+pub(crate) mod maintenance;
 mod membership;
 mod owner;
 mod pause;
@@ -28,6 +29,7 @@ mod upgrade;
 mod warning;
 
 use anyhow::Result;
+pub(crate) use backups::tell_service;
 pub use comparing::compare_before;
 pub use config_change::reopen;
 pub(crate) use defragment::{LOOK_FIRST, defragment, why_no_room_to_defragment};

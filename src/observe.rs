@@ -17,6 +17,7 @@ mod place;
 mod service;
 mod snapd;
 mod storage;
+pub(crate) mod usage;
 mod v2_store;
 
 pub(crate) use access::{ask_users, may_have_users};

@@ -5,8 +5,16 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::host::{self, directory, files, record};
-use etcd_charm_ports::paths::backups::{MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, TOOL, WAITING, WORK};
+use etcd_charm_ports::paths::backups::{
+    LOOK_AGAIN, MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, TOOL, WAITING, WORK,
+};
 use etcd_charm_rules::world::backups::{Location, Settings};
+
+/// Asks the backup service to list the store again. Without that its report is only outdated for some seconds, so a
+/// failure here does not fail the action.
+pub(crate) fn tell_service() {
+    let _ = files::write_atomic(Path::new(WORK).join(LOOK_AGAIN), b"", 0o600);
+}
 
 /// Starts the backup service with these settings, and hands it any log that has waited for a store.
 pub(super) async fn start(settings: &Settings) -> Result<()> {

@@ -15,8 +15,9 @@ use etcd_charm_ports::juju::{Tools, UnitName};
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
-use super::compact::{Compacted, compact, once_recorded};
+use super::compact::once_recorded;
 use super::{defrag, maintain};
+use crate::act::maintenance::{Compacted, compact, space_is_freed_inside};
 use crate::servers::ClusterLock;
 
 fn unit(name: &str) -> UnitName {
@@ -78,7 +79,7 @@ fn all_members_get_their_space_back_and_the_raft_leader_comes_last() {
             "etcd/0 is running maintenance on this cluster (lock etcd-charm/maintenance); retry once it has finished"
         );
         for server in &servers {
-            maintain::space_is_freed_inside(&server.client).await.unwrap();
+            space_is_freed_inside(&server.client).await.unwrap();
         }
         let rolled = defrag::roll(&cluster, &exclusive, &no_tools()).await;
         exclusive.release().await;
@@ -181,12 +182,21 @@ fn compacting_is_repeatable_and_rejects_future_revisions() {
         let servers = [Server::alone(&binaries, &pki).await];
         write_history(&servers).await;
         let cluster = cluster(&servers, &pki);
-        assert_eq!(compact(&cluster, 50, true).await.unwrap(), Compacted { revision: 50, already: false });
-        assert_eq!(compact(&cluster, 50, true).await.unwrap(), Compacted { revision: 50, already: true });
-        assert_eq!(compact(&cluster, 20, false).await.unwrap(), Compacted { revision: 20, already: true });
+        assert_eq!(
+            compact(&cluster.client, 50, true).await.unwrap(),
+            Compacted { revision: 50, already: false }
+        );
+        assert_eq!(
+            compact(&cluster.client, 50, true).await.unwrap(),
+            Compacted { revision: 50, already: true }
+        );
+        assert_eq!(
+            compact(&cluster.client, 20, false).await.unwrap(),
+            Compacted { revision: 20, already: true }
+        );
         let present = servers[0].client.confirm_quorum().await.unwrap();
         assert_eq!(
-            compact(&cluster, present + 1, false).await.unwrap_err().to_string(),
+            compact(&cluster.client, present + 1, false).await.unwrap_err().to_string(),
             format!("revision: {} has not been reached; the current revision is {present}", present + 1)
         );
         assert_eq!(

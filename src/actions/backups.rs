@@ -4,7 +4,6 @@
 pub(super) mod list;
 
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error, Result, ensure};
 use etcd_charm_backups::backup::drill;
@@ -23,8 +22,8 @@ use etcd_charm_backups::service::state_file;
 use etcd_charm_backups::store::{Retries, Store};
 use etcd_charm_backups::time::Timestamp;
 use etcd_charm_ports::etcd::Client;
+use etcd_charm_ports::host;
 use etcd_charm_ports::host::directory::ScratchDir;
-use etcd_charm_ports::host::{self, record};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::{COMMON, backups};
 use etcd_charm_rules::options::KeyPlace;
@@ -34,13 +33,11 @@ use serde::{Deserialize, Serialize};
 
 use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
+use crate::act::tell_service;
 
 /// The remedy for a unit that has no store.
 pub(super) const NO_STORE: &str =
     "relate s3-credentials or azure-storage-credentials, or set backup_directory";
-
-/// How long a compaction waits for the log. A unit that does not see the store begins to record after 30 s.
-const RECORDING: Duration = Duration::from_secs(40);
 
 pub(super) fn settings(host: &Host) -> Option<&Settings> {
     host.daemons.backups.as_ref()?.settings.as_ref()
@@ -154,37 +151,6 @@ fn check_era(host: &Host) -> Result<()> {
 pub(super) fn scratch_dir() -> Result<ScratchDir> {
     let path = Path::new(backups::WORK).join("action");
     ScratchDir::open(&path).with_context(|| format!("cannot create {}", path.display()))
-}
-
-/// Asks the backup service to list the store again. Without that its report is only outdated for some seconds, so a
-/// failure here does not fail the action.
-fn tell_service() {
-    let _ = host::files::write_atomic(Path::new(backups::WORK).join(backups::LOOK_AGAIN), b"", 0o600);
-}
-
-/// Waits until the backups' log, if there is one, has this revision, which is about to be compacted. Returns a warning
-/// if the log does not get there in time.
-pub(super) async fn await_recording(revision: i64, tools: &Tools) -> Option<String> {
-    record::read::<Settings>(backups::SETTINGS).ok()?.filter(|settings| settings.has_log())?;
-    let since = Instant::now();
-    let mut has_said = false;
-    loop {
-        let position = state_file::read(Path::new(backups::WORK)).position;
-        if position.is_some_and(|(_, tip)| tip.revision >= revision) {
-            return None;
-        }
-        if since.elapsed() >= RECORDING {
-            return Some(format!(
-                "the change log in the backup store has not reached revision {revision} and may now have a \
-                 gap: run the health action"
-            ));
-        }
-        if !std::mem::replace(&mut has_said, true) {
-            tools.progress(&format!("waiting for the change log to reach revision {revision}")).await;
-        }
-        tell_service();
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -16,7 +16,7 @@ use super::backups::Opened;
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{Report, Results};
-use super::{compact, comparing, usage};
+use super::{comparing, usage};
 use crate::observe;
 use crate::reconcile::remembered;
 
@@ -100,7 +100,7 @@ async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
 async fn kubernetes(world: &World) -> Result<Kubernetes> {
     ensure!(world.own_voter().is_some(), "this unit's member is not serving requests");
     let client = own_client(&world.host, world.cluster()).await?;
-    if compact::is_done_by_kubernetes(&client).await? {
+    if client.is_compacted_by_kubernetes().await? {
         return Ok(Kubernetes::Compacting);
     }
     let has_objects = client.has_key("/registry/namespaces/kube-system").await?;

@@ -1,15 +1,14 @@
 //! `compact`: drops the history of all keys before a revision. Repeating it changes nothing.
 
-use anyhow::{Context as _, Result, anyhow, bail};
-use etcd_charm_ports::etcd::{Client, Error, patience};
+use anyhow::{Context as _, Result};
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_rules::options::typed;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::backups;
 use super::cluster::Cluster;
 use super::report::{Report, Results};
+use crate::act::maintenance::{Compacted, await_recording, compact};
 use crate::observe::Local;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -61,13 +60,6 @@ pub(super) fn revision(given: &Value) -> Result<Option<i64>> {
     number.map(Some).with_context(|| format!("revision: {given} is not a whole number above 0"))
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Compacted {
-    /// History before this revision is gone.
-    pub revision: i64,
-    pub already: bool,
-}
-
 /// Compacts up to this revision or the current one, once the backups' log has it. Otherwise it returns a warning too.
 pub(super) async fn once_recorded(
     cluster: &Cluster,
@@ -77,34 +69,17 @@ pub(super) async fn once_recorded(
 ) -> Result<(Compacted, Option<String>)> {
     let present = cluster.client.confirm_quorum().await.context("cannot read the current revision")?;
     let revision = revision.unwrap_or(present);
-    let warning = backups::await_recording(revision.min(present), tools).await;
-    Ok((compact(cluster, revision, physical).await?, warning))
-}
-
-pub(super) async fn compact(cluster: &Cluster, revision: i64, physical: bool) -> Result<Compacted> {
-    let status = cluster.client.status().await.context("cannot read the size of the database")?;
-    let limit = patience(status.db_size_bytes);
-    match cluster.client.clone().with_timeout(limit).compact(revision, physical).await {
-        Ok(()) => Ok(Compacted { revision, already: false }),
-        // Also if somebody else got there first, such as etcd's automatic compaction.
-        Err(Error::Compacted) => Ok(Compacted { revision, already: true }),
-        Err(Error::FutureRevision) => {
-            let present =
-                cluster.client.confirm_quorum().await.context("cannot read the current revision")?;
-            bail!("revision: {revision} has not been reached; the current revision is {present}")
-        }
-        Err(Error::TimedOut { .. }) => Err(anyhow!(
-            "the compaction did not finish within {} s; etcd will continue compacting, and you can run the \
-             action again",
-            limit.as_secs()
-        )),
-        Err(error) => Err(error).context("cannot compact"),
-    }
-}
-
-/// Whether Kubernetes compacts this database. Its API servers take turns through one key.
-pub(super) async fn is_done_by_kubernetes(client: &Client) -> Result<bool> {
-    Ok(client.has_key("compact_rev_key").await?)
+    let needed = revision.min(present);
+    let show_wait =
+        async || tools.progress(&format!("waiting for the change log to reach revision {needed}")).await;
+    let is_recorded = await_recording(needed, show_wait).await;
+    let warning = (!is_recorded).then(|| {
+        format!(
+            "the change log in the backup store has not reached revision {needed} and may now have a gap: run \
+             the health action"
+        )
+    });
+    Ok((compact(&cluster.client, revision, physical).await?, warning))
 }
 
 #[cfg(test)]

@@ -1,24 +1,17 @@
 //! `maintain`: everything that a full database needs, in the only order that works: compact, defragment every
 //! member, disarm. Each part is safe to repeat, and so is the whole.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, bail};
-use etcd_charm_ports::etcd::{AlarmKind, Client, Taken, patience, quota_bytes};
+use etcd_charm_ports::etcd::{AlarmKind, patience, quota_bytes};
 use etcd_charm_ports::juju::{Tools, UnitName};
-use etcd_charm_ports::retry::poll;
 use etcd_charm_rules::world::limits::FILLING_PERCENT;
 
 use super::alarms::{disarm_all, in_words, of_kind};
 use super::cluster::{Cluster, Exclusive};
 use super::report::{Report, Results};
 use super::{compact, defrag, usage};
+use crate::act::maintenance::{USAGE_TIMEOUT, prove_writes, space_is_freed_inside};
 use crate::observe::Local;
-
-/// etcd removes old revisions in batches, with shorter pauses than this between them.
-const PAUSE: Duration = Duration::from_millis(500);
-/// Clients may be unable to write meanwhile, so the search for the cause must not take long.
-const USAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<Report> {
     let cluster = Cluster::reach_to_defragment(look).await?;
@@ -42,8 +35,7 @@ pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<
             report.failure.get_or_insert_with(|| advice.clone());
         }
         report.results.insert("advice".to_owned(), advice);
-    } else if !look.host.compacts()
-        && matches!(compact::is_done_by_kubernetes(&cluster.client).await, Ok(false))
+    } else if !look.host.compacts() && matches!(cluster.client.is_compacted_by_kubernetes().await, Ok(false))
     {
         let advice =
             "the database will fill up again unless a client compacts it: set auto_compaction_retention=1h";
@@ -96,20 +88,6 @@ async fn under_lock(cluster: &Cluster, exclusive: &Exclusive, tools: &Tools) -> 
     Ok(Report::ended(results, disarmed))
 }
 
-/// Members compact on their own, even after the one that was asked has answered, and revisions not removed
-/// yet would survive the defragmentation. Stops waiting when no more space is freed, or after a while: that
-/// costs only space.
-pub(super) async fn space_is_freed_inside(client: &Client) -> Result<()> {
-    let mut status = client.status().await.context("cannot read the size of the database")?;
-    let limit = patience(status.db_size_bytes);
-    let has_stopped = async || {
-        let now = client.status().await.context("cannot read the size of the database")?;
-        anyhow::Ok((now.db_in_use_bytes >= std::mem::replace(&mut status, now).db_in_use_bytes).then_some(()))
-    };
-    tokio::time::sleep(PAUSE).await;
-    poll(limit, PAUSE, has_stopped).await.map(drop)
-}
-
 async fn disarm(cluster: &Cluster, unit: &UnitName, results: &mut Results) -> Result<()> {
     let raised = cluster.client.alarms().await.context("cannot list the alarms")?;
     let raised = of_kind(&raised, AlarmKind::NoSpace);
@@ -120,22 +98,12 @@ async fn disarm(cluster: &Cluster, unit: &UnitName, results: &mut Results) -> Re
     disarm_all(cluster, &raised).await?;
     // If the database is still too full, the next write raises the alarm again: better this one than a
     // client's.
-    if let Err(error) = prove_writes(cluster, unit).await {
+    if let Err(error) = prove_writes(&cluster.client, unit).await {
         let left = cluster.client.alarms().await.context("cannot list the alarms again")?;
         results.insert("alarms".to_owned(), in_words(&left));
         bail!(
             "the database still rejects writes: {error:#}; delete keys or raise quota_backend_bytes, then run the action again"
         );
-    }
-    Ok(())
-}
-
-/// A lock needs a lease and a key, both of which a full database rejects.
-async fn prove_writes(cluster: &Cluster, unit: &UnitName) -> Result<()> {
-    let proof = format!("etcd-charm/proof-of-writes/{unit}");
-    let taken = cluster.client.try_lock(&proof, &unit.to_string(), 10, |_| false).await?;
-    if let Taken::Held(lock) = taken {
-        lock.unlock().await?;
     }
     Ok(())
 }

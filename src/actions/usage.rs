@@ -1,67 +1,27 @@
-//! Reports what fills this unit's database, for `checkup` and `maintain`. Shows names and sizes, but never values.
+//! Reports what fills this unit's database, for `checkup` and `maintain`.
 
-use std::io::ErrorKind;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
-use etcd_charm_ports::etcd::{self, Share, Usage};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::world::Host;
 
 use super::report::{Results, grouped};
+use crate::observe::usage;
 
-const ENTRIES_SHOWN: usize = 10;
-/// The scan watches its own timeout, but cannot do so while a read hangs.
-const HUNG_READ_TIMEOUT: Duration = Duration::from_secs(2);
+const PROGRESS: &str = "finding the key prefixes that use the most space";
 
 /// The results in the group `usage`, which count earlier revisions too.
 pub(super) async fn with_history(host: &Host, timeout: Duration, tools: &Tools) -> Results {
-    let [prefixes, keys] = match scan(host, timeout, tools).await {
-        Ok(usage) => {
-            [&usage.largest_prefixes, &usage.most_revised_keys].map(|list| lines(list, "revisions", &usage))
-        }
-        Err(error) => [unknown(&error), unknown(&error)],
-    };
-    grouped("usage", [("largest-prefixes", prefixes), ("most-revised-keys", keys)])
+    tools.progress(PROGRESS).await;
+    let lists = usage::with_history(host, timeout).await;
+    grouped(
+        "usage",
+        [("largest-prefixes", lists.largest_prefixes), ("most-revised-keys", lists.most_revised_keys)],
+    )
 }
 
-/// The largest prefixes of a database that has just been compacted, and so has one revision of each key.
+/// The largest prefixes of a database that has just been compacted.
 pub(super) async fn live_prefixes(host: &Host, timeout: Duration, tools: &Tools) -> String {
-    match scan(host, timeout, tools).await {
-        Ok(usage) => lines(&usage.largest_prefixes, "keys", &usage),
-        Err(error) => unknown(&error),
-    }
-}
-
-async fn scan(host: &Host, timeout: Duration, tools: &Tools) -> Result<Usage> {
-    tools.progress("finding the key prefixes that use the most space").await;
-    let database = host.disk.place.database();
-    let scanning = tokio::task::spawn_blocking(move || etcd::usage(&database, ENTRIES_SHOWN, timeout));
-    let scanned = tokio::time::timeout(timeout + HUNG_READ_TIMEOUT, scanning).await;
-    scanned.ok().context("the disk is not responding")??.context("cannot read this unit's database")
-}
-
-fn unknown(error: &anyhow::Error) -> String {
-    format!("unknown: {error:#}")
-}
-
-fn lines(entries: &[(String, Share)], counted: &str, usage: &Usage) -> String {
-    let mut lines = Vec::new();
-    for (name, Share { bytes, records }) in entries {
-        let name = if name.is_empty() { "(no prefix)" } else { name };
-        lines.push(format!("{name}: {}, {counted}: {records}", size(*bytes)));
-    }
-    if let Some(error) = &usage.cut_short {
-        let when =
-            if error.kind() == ErrorKind::TimedOut { "in time" } else { "while etcd was writing to it" };
-        lines.push(format!(
-            "the newest {counted} are not counted: the database file could not be read to the end {when}"
-        ));
-    }
-    if lines.is_empty() { "none".to_owned() } else { lines.join("\n") }
-}
-
-fn size(bytes: u64) -> String {
-    let kib = bytes as f64 / 1024.0;
-    if kib < 100.0 { format!("{kib:.1} KiB") } else { format!("{:.1} MiB", kib / 1024.0) }
+    tools.progress(PROGRESS).await;
+    usage::live_prefixes(host, timeout).await
 }

@@ -157,6 +157,11 @@ impl Client {
         self.call(call, async |mut client| client.alarm(action, kind, Some(options)).await).await.map(drop)
     }
 
+    /// Whether Kubernetes compacts this database. Its API servers take turns through one key.
+    pub async fn is_compacted_by_kubernetes(&self) -> Result<bool> {
+        self.has_key("compact_rev_key").await
+    }
+
     /// Drops the history before `revision` on all members. `physical`: waits until this member has freed the
     /// space inside its file. Returns no space to the disk; see [`defragment`](Client::defragment).
     pub async fn compact(&self, revision: i64, physical: bool) -> Result<()> {

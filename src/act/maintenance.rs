@@ -1,0 +1,94 @@
+//! The parts of database maintenance that actions and hooks share.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use etcd_charm_backups::service::state_file;
+use etcd_charm_ports::etcd::{Client, Error, Taken, patience};
+use etcd_charm_ports::host::record;
+use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::paths::backups::{SETTINGS, WORK};
+use etcd_charm_ports::retry::poll;
+use etcd_charm_rules::world::backups::Settings;
+
+use super::tell_service;
+
+/// etcd removes old revisions in batches, with shorter pauses than this between them.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Clients may be unable to write meanwhile, so the search for the cause must not take long.
+pub(crate) const USAGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a compaction waits for the log. A unit that does not see the store begins to record after 30 s.
+const RECORDING: Duration = Duration::from_secs(40);
+
+/// Waits until the change log, if there is one, has this revision, which is about to be compacted. Returns false if
+/// that is not confirmed in time.
+pub(crate) async fn await_recording(revision: i64, show_wait: impl AsyncFnOnce()) -> bool {
+    let Ok(settings) = record::read::<Settings>(SETTINGS) else { return false };
+    let is_recorded =
+        || state_file::read(Path::new(WORK)).position.is_some_and(|(_, tip)| tip.revision >= revision);
+    if !settings.is_some_and(|settings| settings.has_log()) || is_recorded() {
+        return true;
+    }
+    show_wait().await;
+    let since = Instant::now();
+    while since.elapsed() < RECORDING {
+        tell_service();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if is_recorded() {
+            return true;
+        }
+    }
+    false
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Compacted {
+    /// History before this revision is gone.
+    pub revision: i64,
+    pub already: bool,
+}
+
+pub(crate) async fn compact(client: &Client, revision: i64, physical: bool) -> Result<Compacted> {
+    let status = client.status().await.context("cannot read the size of the database")?;
+    let limit = patience(status.db_size_bytes);
+    match client.clone().with_timeout(limit).compact(revision, physical).await {
+        Ok(()) => Ok(Compacted { revision, already: false }),
+        // Also if somebody else got there first, such as etcd's automatic compaction.
+        Err(Error::Compacted) => Ok(Compacted { revision, already: true }),
+        Err(Error::FutureRevision) => {
+            let present = client.confirm_quorum().await.context("cannot read the current revision")?;
+            bail!("revision: {revision} has not been reached; the current revision is {present}")
+        }
+        Err(Error::TimedOut { .. }) => Err(anyhow!(
+            "the compaction did not finish within {} s; etcd will continue compacting, and you can run the \
+             action again",
+            limit.as_secs()
+        )),
+        Err(error) => Err(error).context("cannot compact"),
+    }
+}
+
+/// Members compact on their own, even after the one that was asked has answered, and revisions not removed
+/// yet would survive the defragmentation. Stops waiting when no more space is freed, or after a while: that
+/// costs only space.
+pub(crate) async fn space_is_freed_inside(client: &Client) -> Result<()> {
+    let mut status = client.status().await.context("cannot read the size of the database")?;
+    let limit = patience(status.db_size_bytes);
+    let has_stopped = async || {
+        let now = client.status().await.context("cannot read the size of the database")?;
+        anyhow::Ok((now.db_in_use_bytes >= std::mem::replace(&mut status, now).db_in_use_bytes).then_some(()))
+    };
+    tokio::time::sleep(PAUSE).await;
+    poll(limit, PAUSE, has_stopped).await.map(drop)
+}
+
+/// A lock needs a lease and a key, both of which a full database rejects.
+pub(crate) async fn prove_writes(client: &Client, unit: &UnitName) -> Result<()> {
+    let proof = format!("etcd-charm/proof-of-writes/{unit}");
+    let taken = client.try_lock(&proof, &unit.to_string(), 10, |_| false).await?;
+    if let Taken::Held(lock) = taken {
+        lock.unlock().await?;
+    }
+    Ok(())
+}
