@@ -13,6 +13,7 @@ mod files;
 mod first_answer;
 pub(crate) mod maintenance;
 mod membership;
+mod no_space;
 mod owner;
 mod pause;
 mod preload;
@@ -125,6 +126,10 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::MakeDataDirectories => Ok(files::make_data_directories(&world.host.disk.place)?),
         Step::RewriteDatabase => defragment::rewrite_database(world).await,
         Step::Defragment(mode) => Box::pin(defragment::own_member(*mode, world, tools)).await,
+        Step::CompactFullDatabase => Box::pin(no_space::compact(world)).await,
+        Step::MeasureFullDatabase => Box::pin(no_space::measure(world)).await,
+        Step::DefragmentFullDatabase => Box::pin(no_space::defragment_own_member(world)).await,
+        Step::DisarmNoSpace => Box::pin(no_space::disarm(world)).await,
         Step::WriteConfig { settings, version, restart } => {
             Ok(config_change::write(settings, version, *restart, world)?)
         }

@@ -141,8 +141,11 @@ pub async fn world(
     if trial::is_overdue(&world) {
         world.host.server.lifetime.is_catching_up = is_catching_up(&world).await;
     }
-    if trial::needs_ports(&world) {
+    let is_trial_due = trial::needs_ports(&world);
+    if is_trial_due {
         world.host.server.lifetime.is_loading = contacts::is_loading(&world.host).await;
+    }
+    if is_trial_due || world.is_full_with_unhealthy_member() {
         world = with_contacts(world).await;
     }
     if needs_old_records(&world) {

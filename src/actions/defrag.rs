@@ -66,7 +66,7 @@ async fn each(
     let Targets { members: surveyed, skipped } = targets(cluster).await?;
     if !skipped.is_empty() {
         let advice =
-            "a skipped member may raise the alarm again when it returns: run the maintain action then";
+            "a skipped member may raise the alarm again when it returns; its unit will then defragment it";
         results.insert("skipped".to_owned(), format!("{}\n{advice}", skipped.join("\n")));
     }
     if let Some(why) = cluster.own.as_ref().and_then(|own| why_no_room(own, &surveyed)) {

@@ -9,13 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use etcd_charm_backups::comparison;
-use etcd_charm_ports::etcd::{self, Alarm, Client, ClusterId, Member, MemberId, MemberStatus, Permission};
+use etcd_charm_ports::etcd::{
+    self, Alarm, AlarmKind, Client, ClusterId, Member, MemberId, MemberStatus, Permission,
+};
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::world::links::Links;
 use etcd_charm_rules::world::quorum::quorum;
 use etcd_charm_rules::world::{
-    Data, Etcd, Health, Host, Membership, OwnServer, Peers, Reading, Service, V2Store, World,
+    Data, Etcd, FullDatabase, Health, Host, Membership, OwnServer, Peers, Reading, Service, V2Store, World,
 };
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -41,6 +43,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         versions: BTreeMap::new(),
         largest_database_bytes: None,
         fragmented: BTreeSet::new(),
+        full_database: None,
         maintained_by: None,
         links: Links::default(),
         rivals: BTreeSet::new(),
@@ -71,6 +74,11 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         alarms = Reading::Unknown(error.to_string());
         None
     });
+    let is_full = alarms.known().into_iter().flatten().any(|alarm| alarm.kind == AlarmKind::NoSpace);
+    let full_database = match &asked {
+        Some(client) if is_full => Some(Box::pin(full_database(client, &statuses)).await),
+        _ => None,
+    };
     let has_unhealthy = health.values().any(|health| *health != Health::Healthy);
     let maintained_by = maintained_by(asked.filter(|_| has_unhealthy)).await;
     let mut healthy = statuses.values().filter(|status| health.get(&status.member) == Some(&Health::Healthy));
@@ -81,12 +89,20 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         versions: statuses.iter().map(|(id, status)| (*id, status.version.clone())).collect(),
         largest_database_bytes: statuses.values().filter_map(|one| one.db_size_bytes.try_into().ok()).max(),
         fragmented: statuses.values().filter(|one| one.is_fragmented()).map(|one| one.member).collect(),
+        full_database,
         alarms,
         divergence,
         maintained_by,
         membership,
         permission,
         ..unasked
+    }
+}
+
+async fn full_database(client: &Client, statuses: &BTreeMap<MemberId, MemberStatus>) -> FullDatabase {
+    FullDatabase {
+        file_bytes: statuses.iter().map(|(id, status)| (*id, status.db_size_bytes.unsigned_abs())).collect(),
+        is_compacted_by_kubernetes: client.is_compacted_by_kubernetes().await.into(),
     }
 }
 

@@ -48,7 +48,7 @@ mod long {
     use super::*;
     use crate::certificates::{authorities, changed};
     use crate::defragmenting;
-    use crate::sim::DATA;
+    use crate::sim::{DATA, wait_until};
     use crate::walking::move_to;
 
     /// The control plane takes a minute to restart the API server: for both CAs, and for the new one alone.
@@ -82,6 +82,30 @@ mod long {
         let refused = &kubernetes.refusals()[before..];
         assert!(refused.lines().count() <= 1, "{refused}");
         kubernetes.finish("a scheduled defragmentation", 3);
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn kubernetes_fills_its_quota_and_accepts_writes_again_without_an_operator() {
+        let model = Model::with_cluster(PRESENT, 3);
+        for unit in model.units("etcd") {
+            model.shell(&unit, "mkdir /srv/backups");
+        }
+        let options =
+            ["quota_backend_bytes=33554432", "defrag_window=Sun 03:00", "backup_directory=/srv/backups"];
+        model.run(&[&["config", "etcd"][..], &options].concat());
+        model.settle(3);
+        let kubernetes = Kubernetes::deploy_with(&model, "--etcd-compaction-interval=1m");
+        wait_until("the first compaction", || !model.get("etcd/0", "compact_rev_key").is_empty());
+        kubernetes.fill_database("busy");
+        // The other units continue without waiting for their own `update-status`.
+        model.check("etcd/0");
+        kubernetes.finish("a full database", 3);
+        model.settle(3);
+        assert!(model.shown("etcd/0").contains("database was full at "));
+        let log = model.log();
+        let mut lists = log.lines().filter(|line| line.contains("most revised keys: "));
+        assert!(lists.any(|line| line.contains("/registry/configmaps/kube-public/busy: ")));
         model.assert_no_hook_failed();
     }
 

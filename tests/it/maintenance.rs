@@ -87,7 +87,8 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
     fill(100_000, 13_450_000);
     let filling = told("etcd/0");
     assert!(filling.starts_with("active Healthy with 3 known peers (database at "), "{filling}");
-    fill(500_000, 100_000_000);
+    // Larger values would leave so many unused pages that hooks could end the alarm.
+    fill(100_000, 100_000_000);
     let listed = model.run_action("etcd/1", &["alarm-list"]);
     assert!(listed["output"].as_str().unwrap().contains("alarm:NOSPACE"), "{listed}");
     for unit in ["etcd/1", "etcd/2"] {
@@ -144,11 +145,12 @@ fn what_fills_the_database_is_named(model: &Model) {
 /// grants no restart lock.
 fn a_full_database_takes_a_larger_quota(kind: Kind) {
     let model = Model::with_cluster(kind, 2);
-    model.configure("quota_backend_bytes=16777216").settle(2);
-    let fill = "head -c 900000 /dev/zero | tr '\\0' x > /tmp/value; n=0; \
-                while [ $n -lt 40 ] && put key$n; do n=$((n+1)); done; echo $n";
+    model.configure("quota_backend_bytes=4194304").settle(2);
+    // Larger values would leave so many unused pages that a defragmentation could end the alarm.
+    let fill = "head -c 30000 /dev/zero | tr '\\0' x > /tmp/value; n=0; \
+                while [ $n -lt 200 ] && put key$n; do n=$((n+1)); done; echo $n";
     let acknowledged: u32 = model.shell("etcd/0", &format!("{PUT}; {fill}")).trim().parse().unwrap();
-    assert!(acknowledged < 40, "it took {acknowledged} of them");
+    assert!(acknowledged < 200, "it took {acknowledged} of them");
     let alarms = || model.run_action("etcd/1", &["alarm-list"])["alarms"].to_string();
     assert!(alarms().contains("NOSPACE"));
     let usage = &model.run_action("etcd/0", &["checkup"])["usage"];
@@ -160,25 +162,51 @@ fn a_full_database_takes_a_larger_quota(kind: Kind) {
     let full = held();
     assert!(full >= acknowledged, "{full} of {acknowledged}");
 
-    model.configure("quota_backend_bytes=67108864");
-    model.wait_all_blocked("NOSPACE alarm: ");
+    model.configure("quota_backend_bytes=8388608").settle(2);
     for unit in ["etcd/0", "etcd/1"] {
         let left = model.shell(
             unit,
             "grep quota /var/snap/etcd/common/etcd.conf.yml; ls /var/lib/etcd-charm/restart-due 2>/dev/null || true",
         );
-        assert_eq!(left.trim(), "quota-backend-bytes: 67108864", "{unit}");
+        assert_eq!(left.trim(), "quota-backend-bytes: 8388608", "{unit}");
     }
-    model.run_action("etcd/1", &["alarm-disarm"]);
-    assert_eq!(model.shown("etcd/1"), "active Healthy with 2 known peers");
     assert_eq!(alarms(), "\"none\"");
     model.etcdctl("etcd/1", "put more yes");
     assert_eq!(held(), full);
     let size = model.etcdctl("etcd/1", "get key0 --print-value-only | tr -d '\\n' | wc -c");
-    assert_eq!(size.trim(), "900000");
+    assert_eq!(size.trim(), "30000");
     at_once_is_one_after_the_other(&model);
+    hooks_end_the_alarm_once_a_client_has_compacted(&model);
+    assert_eq!(held(), full);
     model.check_all().settle(2);
     model.assert_no_hook_failed();
+}
+
+/// Takes two units whose database is half full.
+fn hooks_end_the_alarm_once_a_client_has_compacted(model: &Model) {
+    for unit in model.units("etcd") {
+        model.shell(&unit, "rm -f /var/lib/etcd-charm/nospace.json");
+    }
+    overfill_and_compact(model);
+    model.check_all().settle(2);
+    model.etcdctl("etcd/1", "put after recovery");
+    assert!(model.shown("etcd/0").contains("database was full at "));
+    assert!(model.log().contains("the database was full; largest prefixes: (no prefix): "));
+
+    // A second alarm within the hour is left to the operator.
+    overfill_and_compact(model);
+    model.check_all().wait_all_blocked("NOSPACE alarm: ");
+    model.run_action("etcd/1", &["defrag"]);
+    model.run_action("etcd/1", &["alarm-disarm"]);
+    assert!(model.shown("etcd/1").starts_with("active "));
+}
+
+/// Raises NOSPACE by rewriting one key. After the compaction, etcd still reports the freed pages as in use.
+fn overfill_and_compact(model: &Model) {
+    let fill = "head -c 100000 /dev/zero | tr '\\0' x > /tmp/value; \
+                for n in $(seq 200); do put busy || exit 0; done; exit 1";
+    model.shell("etcd/0", &format!("{PUT}; {fill}"));
+    model.run_action("etcd/0", &["compact"]);
 }
 
 /// Juju runs one thing at a time on a unit.
@@ -261,6 +289,7 @@ fn a_support_bundle_has_no_secrets(model: &Model) {
 mod long {
     use super::*;
     use crate::PRESENT;
+    use crate::sim::wait_until;
 
     /// An election is called after at most twice `election_timeout`.
     const ELECTION_MS: u64 = 2000;
@@ -297,5 +326,29 @@ mod long {
         model.assert_no_hook_failed();
     }
 
+    /// The last member returns with a full file after the others have ended the alarm.
+    fn hooks_end_nospace_without_a_member_and_after_its_return(kind: Kind) {
+        let model = Model::with_cluster(kind, 3);
+        model.configure("quota_backend_bytes=8000000").settle(3);
+        overfill_and_compact(&model);
+        model.kill_machines(["etcd/2"]);
+        wait_until("the alarm to end", || {
+            model.check("etcd/0").check("etcd/1");
+            !model.etcdctl("etcd/0", "alarm list").contains("NOSPACE")
+        });
+        model.etcdctl("etcd/0", "put during absence");
+        model.start_machines(["etcd/2"]);
+        wait_until("the returned member's file to shrink", || {
+            model.shell("etcd/2", &format!("{PUT}; yes | head -c 1400000 > /tmp/value; put large || true"));
+            model.check_all();
+            model.shown("etcd/2").contains("database was full at ")
+        });
+        model.settle(3);
+        model.etcdctl("etcd/2", "put after return");
+        assert_eq!(model.run_action("etcd/0", &["checkup"])["checks"]["same-data"], "ok");
+        model.assert_no_hook_failed();
+    }
+
+    on_kinds!(hooks_end_nospace_without_a_member_and_after_its_return: COMING_ETCD; OLD, PRESENT, NEXT);
     on_kinds!(a_full_database_is_cured_by_maintain: NEXT; OLD, PRESENT, COMING_ETCD);
 }

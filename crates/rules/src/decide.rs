@@ -37,7 +37,7 @@ use self::data::{deleted, inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
 use self::members::{divergence, etcd_users, healing, leaving, membership, paused, set_back, startup_check};
 use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
-use self::server::{defragmentation, fallback, service, warnings};
+use self::server::{defragmentation, fallback, no_space, service, warnings};
 use self::versions::{attached_snap, install, release, snapd, upgrade, upgrade_window, v2_cleanup};
 use crate::event::{Event, LeavingHook};
 use crate::reason::Reason;
@@ -75,6 +75,7 @@ const TIMED: &[fn(&World) -> Option<u64>] = &[
     defragmentation::opens_s,
     port_trust::due_s,
     healing::note_ends_s,
+    no_space::note_ends_s,
     upgrade_window::opens_s,
     upgrade_window::daily_check_s,
 ];
@@ -110,6 +111,7 @@ fn manage(w: &World) -> Option<Next> {
         .or_else(|| paused::next(w))
         .or_else(|| prepare(w))
         .or_else(|| serve(w))
+        .or_else(|| no_space::next(w))
         .or_else(|| change(w))
         .or_else(|| tidy_up(w))
 }

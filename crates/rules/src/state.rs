@@ -15,6 +15,7 @@ pub mod config_change;
 mod file;
 pub mod healed;
 pub mod installation;
+pub mod no_space;
 pub mod recovery;
 pub mod restore;
 pub mod snapd_options;

@@ -233,6 +233,18 @@ pub enum Step {
     /// Return the unused space in this member's database to the disk.
     #[display("Defragmenting this member's database")]
     Defragment(Defragmentation),
+    /// Compact the full database to its current revision, once the change log has that revision.
+    #[display("Compacting the full database")]
+    CompactFullDatabase,
+    /// Make etcd update its figure for the space in use, which is stale while nothing is written.
+    #[display("Checking how much of the full database is in use")]
+    MeasureFullDatabase,
+    /// Defragment this member online and without the locks, which a full database does not grant.
+    #[display("Defragmenting this member's full database")]
+    DefragmentFullDatabase,
+    /// Disarm all NOSPACE alarms, and confirm that etcd accepts writes.
+    #[display("Disarming the NOSPACE alarm")]
+    DisarmNoSpace,
     /// Create the directories of log and database if they were deleted: etcd exits when it cannot list them.
     #[display("Making sure that the running etcd has its directories")]
     MakeDataDirectories,

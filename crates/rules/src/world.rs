@@ -61,7 +61,7 @@ pub use certificates::InstalledCertificates;
 pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
 pub use data::{Data, DataPlace, Deleted, Place, SetAside, V2Store};
-pub use etcd::{Etcd, Health, Membership, OwnServer};
+pub use etcd::{Etcd, FullDatabase, Health, Membership, OwnServer};
 use etcd_charm_ports::etcd::{Channel, ClusterId, Member, MemberStatus, Minor, Version};
 use etcd_charm_ports::juju::{Databag, JujuVersion, Proxies, RelationId, UnitName};
 pub use heard::Heard;

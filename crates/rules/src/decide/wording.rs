@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use etcd_charm_ports::etcd::{Member, PortAnswer, host_of};
 use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::tls::seconds;
+use time::OffsetDateTime;
 
 use super::{advice, symptoms};
 use crate::options::{self, OptionError};
@@ -145,4 +147,10 @@ fn sick_voters<'a>(w: &'a World, members: &'a [Member]) -> impl Iterator<Item = 
 
 pub(super) fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {
     members.iter().filter(|member| !member.learner)
+}
+
+/// A Unix time, to the minute.
+pub(super) fn utc(at_s: u64) -> String {
+    let time = OffsetDateTime::from_unix_timestamp(seconds(at_s)).ok();
+    time.map_or_else(String::new, |at| format!("{} {:02}:{:02} UTC", at.date(), at.hour(), at.minute()))
 }

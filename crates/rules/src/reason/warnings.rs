@@ -148,6 +148,12 @@ reasons! {
             a new member. The warning is shown for a day.",
         remedy: "Check the disk. See [a member with damaged \
             data](../how-to/replace-a-lost-machine.md#a-member-whose-data-is-damaged).";
+    WasFull { at: String = "2027-01-03 04:05 UTC" }
+        Active: "database was full at {at}: see juju debug-log for the cause",
+        meaning: "etcd rejected writes with a NOSPACE alarm, and this unit freed space or disarmed the alarm. \
+            The warning is shown for a day.",
+        remedy: "[Find what filled the database](../how-to/full-database.md#automatic-recovery), or it may \
+            fill up again.";
     KeptCopies { mib: u64 = "3072", percent: u64 = "11" }
         Active: "copies of earlier data take {mib} MiB, {percent}% of the disk: run the remove-old-data \
             action",

@@ -38,6 +38,7 @@ fn set_aside_in(home: &Path) -> Result<()> {
         StateFile::Dispensable,
         StateFile::ConfigChange,
         StateFile::Paused,
+        StateFile::NoSpace,
     ];
     all.into_iter().try_for_each(|file| record::set_aside(&home.join(file.name()).display().to_string()))
 }
@@ -57,6 +58,9 @@ pub enum StateFile {
     /// When this unit's member was replaced because its data was damaged, and which member it was.
     #[strum(serialize = "healed.json")]
     Healed,
+    /// What this unit's hooks have done about a NOSPACE alarm.
+    #[strum(serialize = "nospace.json")]
+    NoSpace,
     /// This unit's member, once it has been removed while the unit is leaving.
     #[strum(serialize = "dispensable.json")]
     Dispensable,

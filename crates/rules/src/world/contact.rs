@@ -1,5 +1,5 @@
 //! What the ports of the other units and members answer. It mostly chooses the words of a status or a refusal, so a
-//! hook finds it out once, at its end. Only the verdict on an overdue change needs it sooner.
+//! hook finds it out once, at its end. Only an overdue change and a full database need it sooner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -141,6 +141,12 @@ impl World {
         let awaits_successor = self.event.is_leaving()
             && self.units_without_voter().any(|unit| !self.peers.leaving.contains(unit));
         !self.etcd.is_all_well() || awaits_successor || self.is_peer_moving()
+    }
+
+    /// A full database grants no lock, so only its ports tell whether such a member is down or being worked on.
+    pub fn is_full_with_unhealthy_member(&self) -> bool {
+        self.etcd.full_database.is_some()
+            && self.last_known().iter().any(|member| !self.is_healthy(member.id))
     }
 
     /// Whether another unit waits for this one to reach its new peer port.

@@ -32,6 +32,8 @@ pub struct Etcd {
     pub largest_database_bytes: Option<u64>,
     /// The members whose database files are worth a defragmentation.
     pub fragmented: BTreeSet<MemberId>,
+    /// Details that are read only during a NOSPACE alarm.
+    pub full_database: Option<FullDatabase>,
     /// The unit that holds the maintenance lock. The lock is read only while a member is unhealthy.
     pub maintained_by: Option<UnitName>,
     /// Units whose servers prove a quorum of this very cluster with their members, while this unit's own server
@@ -61,6 +63,15 @@ impl Etcd {
         self.has_no_alarms()
             && matches!(&self.membership, Membership::Confirmed(members) if members.iter().all(is_well))
     }
+}
+
+/// The database during a NOSPACE alarm.
+#[derive(Debug, Clone)]
+pub struct FullDatabase {
+    /// The size of the database file of each member that responded.
+    pub file_bytes: BTreeMap<MemberId, u64>,
+    /// Whether Kubernetes usually compacts this database.
+    pub is_compacted_by_kubernetes: Reading<bool>,
 }
 
 /// This unit's own server.

@@ -17,6 +17,7 @@ use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::state::config_change::ConfigChange;
 use crate::state::healed::Healed;
+use crate::state::no_space::NoSpaceRecord;
 use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
@@ -154,6 +155,8 @@ pub struct OwnMember {
     pub old_records: Reading<OldRecords>,
     /// The last time that this unit's member was replaced because its data was damaged.
     pub healed: Option<Healed>,
+    /// What this unit's hooks have done about a NOSPACE alarm.
+    pub no_space: NoSpaceRecord,
     /// What this unit remembers of etcd's startup check.
     pub startup_check: Option<super::consistency::StartupCheck>,
     /// This unit's member, once it was removed while the unit was leaving.

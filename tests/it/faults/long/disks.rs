@@ -55,10 +55,11 @@ fn the_disks_of_all_members_are_full_for_a_while() {
 }
 
 const QUOTA: &str = "quota_backend_bytes=16777216";
-/// Writes one large value repeatedly until the database accepts no more.
-const FILL: &str = ". /etc/profile.d/etcd.sh; head -c 700000 /dev/zero | tr '\\0' x > /tmp/value; n=0; \
+/// Writes one value repeatedly until the database accepts no more. A larger value would leave so many unused pages that
+/// hooks could end the alarm.
+const FILL: &str = ". /etc/profile.d/etcd.sh; head -c 100000 /dev/zero | tr '\\0' x > /tmp/value; n=0; \
     until etcdctl put big < /tmp/value 2>&1 | grep -q 'database space exceeded'; do \
-        n=$((n+1)); [ $n -lt 200 ] || exit 1; \
+        n=$((n+1)); [ $n -lt 400 ] || exit 1; \
     done";
 
 #[test]
@@ -83,24 +84,20 @@ fn a_database_that_is_full_everywhere_is_maintained_under_a_writer() {
 #[test]
 fn a_full_database_gets_a_larger_quota_while_a_machine_is_off() {
     let model = Model::with_cluster(crate::PRESENT, 3);
-    model.configure("quota_backend_bytes=8000000").settle(3);
+    model.configure(QUOTA).settle(3);
     model.kill_machines(["etcd/0"]);
-    wait_until("a NOSPACE alarm", || {
-        model.shell("etcd/1", GROW);
-        model.etcdctl("etcd/1", "alarm list").contains("NOSPACE")
-    });
+    model.harm("etcd/1", FILL);
     model.configure("quota_backend_bytes=64000000");
     let quota = "curl -s http://127.0.0.1:2381/metrics | grep ^etcd_server_quota_backend_bytes || true";
     for unit in ["etcd/1", "etcd/2"] {
         wait_until("the larger quota", || model.shell(unit, quota).contains("6.4e+07"));
     }
-    model.run_action("etcd/2", &["alarm-disarm"]);
+    wait_until("the alarm to end", || !model.etcdctl("etcd/1", "alarm list").contains("NOSPACE"));
     model.etcdctl("etcd/1", "put after yes");
 
     // The member returns with the old quota, so it may raise the alarm again before its own restart.
     model.start_machines(["etcd/0"]);
     wait_until("the larger quota", || model.shell("etcd/0", quota).contains("6.4e+07"));
-    model.run_action("etcd/0", &["alarm-disarm"]);
     model.check_all().settle(3);
     assert_eq!(model.run_action("etcd/0", &["checkup"])["checks"]["same-data"], "ok");
     model.assert_one_cluster();

@@ -67,6 +67,16 @@ impl Kubernetes<'_> {
         self.model.shell(UNIT, &format!("cd {DATA}/kubernetes && {line}"))
     }
 
+    /// Rewrites one large ConfigMap until etcd's quota stops that.
+    pub fn fill_database(&self, name: &str) {
+        let path = "/api/v1/namespaces/kube-public/configmaps";
+        self.request("POST", path, &json!({ "metadata": { "name": name } }));
+        let body = format!(r#"printf '{{"metadata":{{"name":"{name}"}},"data":{{"text":"%0300000d"}}}}' $n"#);
+        let is_full =
+            format!("{body} | {CURL} -X PUT --json @- {SERVER}{path}/{name} | grep -q 'space exceeded'");
+        self.shell(&format!("for n in $(seq 2000); do {is_full} && exit 0; done; exit 1"));
+    }
+
     /// The API server's answer, which is a `Status` if it refuses.
     pub fn request(&self, method: &str, path: &str, body: &Value) -> Value {
         let body = if body.is_null() { String::new() } else { format!("--json '{body}'") };

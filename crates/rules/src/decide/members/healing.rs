@@ -6,13 +6,11 @@
 //! Only etcd's own messages count as a sign of damage, not any failure.
 
 use etcd_charm_ports::etcd::Member;
-use etcd_charm_ports::tls::seconds;
-use time::OffsetDateTime;
 
+use crate::decide::wording::utc;
 use crate::decide::{Next, advice};
 use crate::reason::{DataReason, Warning};
 use crate::remedy::{Advice, Remedy, advise};
-use crate::state::healed::Healed;
 use crate::step::{Step, StepKind};
 use crate::world::{Data, Service, World, quorum};
 
@@ -77,7 +75,7 @@ pub(crate) fn started_member(w: &World) -> Option<&Member> {
 /// Why this unit's member may not be removed and replaced.
 pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<Advice> {
     if let Some(healed) = w.host.member.healed.filter(|healed| healed.forbids(own.id, w.now_s)) {
-        let at = utc(&healed);
+        let at = utc(healed.at_s);
         return Some(advise!(
             "its member was already replaced at {at}, so the disk may be failing: {}",
             Remedy::ReplaceUnit(w.unit.clone())
@@ -91,17 +89,12 @@ pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<Advice> {
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let healed = w.host.member.healed.filter(|healed| healed.is_recent(w.now_s))?;
     w.own_status().filter(|own| own.member != healed.member)?;
-    Some(Warning::Healed { at: utc(&healed) })
+    Some(Warning::Healed { at: utc(healed.at_s) })
 }
 
 /// When the note expires.
 pub fn note_ends_s(w: &World) -> Option<u64> {
     note(w).and(w.host.member.healed).map(|healed| healed.forgotten_s())
-}
-
-fn utc(healed: &Healed) -> String {
-    let time = OffsetDateTime::from_unix_timestamp(seconds(healed.at_s)).ok();
-    time.map_or_else(String::new, |at| format!("{} {:02}:{:02} UTC", at.date(), at.hour(), at.minute()))
 }
 
 #[cfg(test)]
@@ -112,6 +105,7 @@ mod tests {
     use super::*;
     use crate::decide::next;
     use crate::decide::rig::worlds::*;
+    use crate::state::healed::Healed;
     use crate::step::Removal;
     use crate::world::{Health, Membership, OwnServer, Place};
 

@@ -19,7 +19,7 @@ use crate::decide::certificates::{ca_rotation, created_pairs, related_authority}
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring, revision};
 use crate::decide::members::{healing, leaving};
-use crate::decide::server::{fallback, new_peer_port, ports, service};
+use crate::decide::server::{fallback, new_peer_port, no_space, ports, service};
 use crate::decide::versions::{release, upgrade_window, v2_cleanup};
 use crate::relations::authority::REQUEST;
 use crate::relations::certificates::Pair;
@@ -142,7 +142,7 @@ fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
     let was_slow = w.attempts.run_age_s >= SLOW_S && starts.into_iter().any(|step| w.attempts.done(step));
     // The others may have tried a new peer port just while the server was down.
     let was_missed = w.attempts.done(StepKind::RestartService) && w.own_record().next_peer_url.is_some();
-    let wakes = was_slow || was_missed || w.attempts.done(StepKind::LiftFence);
+    let wakes = was_slow || was_missed || w.attempts.done(StepKind::LiftFence) || no_space::has_progressed(w);
     wakes.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
 }
 

@@ -9,7 +9,7 @@ use super::warnings;
 use crate::decide::data::{deleted, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
 use crate::decide::members::{divergence, leaving, startup_check};
-use crate::decide::server::{addresses, defragmentation, fallback, new_peer_port, service, tuning};
+use crate::decide::server::{addresses, defragmentation, fallback, new_peer_port, no_space, service, tuning};
 use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
 use crate::decide::wording::{
     list_of_sick, mute_without_quorum, paused_quorum, sick_members, trouble, voters, wrong_options,
@@ -86,6 +86,7 @@ fn of(w: &World) -> Reason {
     moving
         .or_else(|| without_quorum(w))
         .or_else(|| sick_members(w).filter(|_| defragmentation::stopped_unit(w).is_none()))
+        .or_else(|| no_space::failure(w))
         .or_else(|| alarms(w))
         .or_else(|| startup_check::status(w))
         .or_else(|| certificates::not_renewed(w))

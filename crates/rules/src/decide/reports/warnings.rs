@@ -6,7 +6,7 @@ use super::{checkup, monitor, monitoring};
 use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, storage};
 use crate::decide::members::{healing, paused};
-use crate::decide::server::defragmentation;
+use crate::decide::server::{defragmentation, no_space};
 use crate::decide::{access, backups, ca_schedule, certificates};
 use crate::reason::Warning;
 use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
@@ -32,6 +32,7 @@ pub fn all(w: &World) -> Vec<Warning> {
         certificates::related_authority::note(w),
         expiring_client(w),
         healing::note(w),
+        no_space::note(w),
         // Something does not work as configured.
         client_certificates::refused(w),
         monitor::note(w),

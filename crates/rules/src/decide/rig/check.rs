@@ -7,6 +7,7 @@ pub(crate) mod actions;
 pub(crate) mod advice;
 mod data;
 mod members;
+mod no_space;
 mod outdated;
 mod owner;
 pub(crate) mod pauses;
@@ -173,6 +174,10 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             }
             demand(w.host.half_done().is_none() && !w.event.is_leaving(), "something else is under way")
         }
+        Step::CompactFullDatabase => no_space::check_compaction(w),
+        Step::MeasureFullDatabase => no_space::check_alarm(w).map(drop),
+        Step::DefragmentFullDatabase => no_space::check_defragmentation(w),
+        Step::DisarmNoSpace => no_space::check_disarming(w),
         Step::MakeDataDirectories | Step::RewriteDatabase => {
             demand(w.host.disk.deleted.is_some(), "nothing was deleted")
         }

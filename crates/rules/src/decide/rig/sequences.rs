@@ -305,7 +305,7 @@ fn is_settled(model: &Model) -> bool {
         Some(Reason::Healthy { voters, warnings }) => {
             unit.life == Life::Stays
                 && *voters == model.units.len()
-                && warnings.iter().all(|it| matches!(it, Warning::Healed { .. }))
+                && warnings.iter().all(|it| matches!(it, Warning::Healed { .. } | Warning::WasFull { .. }))
         }
         _ => false,
     })

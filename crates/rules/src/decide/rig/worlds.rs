@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use etcd_charm_ports::etcd::{ClusterId, Member, MemberId, MemberStatus, PortAnswer};
+use etcd_charm_ports::etcd::{Alarm, AlarmKind, ClusterId, Member, MemberId, MemberStatus, PortAnswer};
 use etcd_charm_ports::host::Installed;
 use etcd_charm_ports::host::disk::{Free, Inodes};
 use etcd_charm_ports::juju::{Databag, Status};
@@ -23,7 +23,7 @@ use crate::step::Step;
 use crate::world::consistency::StartupCheck;
 use crate::world::contact::{Contact, targets};
 use crate::world::*;
-use crate::world::{Daemons, Disk, OwnMember, Owner, Server, Software, Source, Tls, Volume};
+use crate::world::{Daemons, Disk, FullDatabase, OwnMember, Owner, Server, Software, Source, Tls, Volume};
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 /// The default of the option.
@@ -99,6 +99,7 @@ pub fn first_hook(number: u32) -> World {
             versions: BTreeMap::new(),
             largest_database_bytes: None,
             fragmented: BTreeSet::new(),
+            full_database: None,
             maintained_by: None,
             links: Default::default(),
             rivals: BTreeSet::new(),
@@ -185,6 +186,7 @@ fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
             old_records: Reading::Unknown("it was not read".into()),
             is_log_blank: false,
             healed: None,
+            no_space: Default::default(),
             startup_check: None,
             dispensable: None,
             restore: None,
@@ -272,6 +274,18 @@ pub fn status(own: &Member) -> MemberStatus {
         errors: vec![],
         revision: 1,
         downgrade_to: None,
+    }
+}
+
+/// Raises NOSPACE in a database of Kubernetes whose files all have this size.
+pub fn fill_database(w: &mut World, file_mib: u64, in_use_mib: i64) {
+    w.etcd.alarms = Reading::Known(vec![Alarm { member: None, kind: AlarmKind::NoSpace }]);
+    w.etcd.full_database = Some(FullDatabase {
+        file_bytes: w.last_known().iter().map(|member| (member.id, file_mib << 20)).collect(),
+        is_compacted_by_kubernetes: Reading::Known(true),
+    });
+    if let OwnServer::Answering(own) = &mut w.etcd.own_server {
+        own.db_in_use_bytes = in_use_mib << 20;
     }
 }
 

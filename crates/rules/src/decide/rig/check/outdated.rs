@@ -37,6 +37,10 @@ pub(super) fn check(w: &World, step: &Step) -> Verdict {
         | Step::WritePortTrust(_)
         | Step::ChangeUsers(_)
         | Step::Defragment(_)
+        | Step::CompactFullDatabase
+        | Step::MeasureFullDatabase
+        | Step::DefragmentFullDatabase
+        | Step::DisarmNoSpace
         | Step::StartBackupService(_) => Err("an outdated cluster is left as it is".into()),
         _ => Ok(()),
     }

@@ -57,7 +57,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         }),
         texts!(&w.host.member => OwnMember {
             identity, roster, log_end, is_log_blank, old_records, healed, dispensable, restore, recovery,
-            startup_check,
+            startup_check, no_space,
         }),
         texts!(&w.host.daemons => Daemons {
             backups, waiting_log_s, monitor,
@@ -65,7 +65,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(&w.host.disk.volume => Volume { mounted, unit, rules, adopted, used, formatting, unused_bytes }),
         texts!(&w.etcd => Etcd {
             own_server, membership, permission, health, versions, rivals, alarms, v2_store, largest_database_bytes,
-            divergence, fragmented, maintained_by, users, contacts, links, raft_leader,
+            divergence, fragmented, maintained_by, users, contacts, links, raft_leader, full_database,
         }),
         texts!(&w.attempts => Attempts { done, failed, finding, is_store_unreachable, refused, run_age_s, silent }),
     ]

@@ -10,6 +10,7 @@ use etcd_charm_ports::etcd::{
 use etcd_charm_ports::host::{Installed, Offer};
 use etcd_charm_ports::paths::{DATA, NRPE_PLUGINS};
 
+use crate::decide::rig::worlds::fill_database;
 use crate::decide::rig::worlds::{CLUSTER, consumer, credentials, free};
 use crate::decide::server::service;
 use crate::event::Event;
@@ -60,7 +61,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 37] = [
+pub(super) const TOLD: [Twist; 41] = [
     twist("the other units have rejected a configuration", |w| {
         for peer in w.juju.peers.units.values_mut() {
             peer.record.refused_config = Some(Refusal::new("debug", "it ended"));
@@ -90,6 +91,18 @@ pub(super) const TOLD: [Twist; 37] = [
         let others = w.last_known().iter().filter(|member| member.id != own && w.is_healthy(member.id));
         w.etcd.links.0 = others.map(|member| (member.id, [own].into())).collect();
     }),
+    twist("the database is full of history", |w| {
+        fill_database(w, 2048, 2000);
+        if let Ok(options) = &mut w.juju.options {
+            options.defrag_window = crate::options::Calendar::parse("Sun 12:00");
+        }
+    }),
+    twist("the database is full of unused pages", |w| {
+        fill_database(w, 2048, 20);
+        w.attempts.done.insert(StepKind::MeasureFullDatabase);
+    }),
+    twist("NOSPACE has outlasted its cause", |w| fill_database(w, 20, 20)),
+    twist("a full database was just defragmented", |w| w.host.member.no_space.defragmented_s = Some(w.now_s)),
     twist("the revocation list is missing", |w| {
         w.host.tls.port_trust.record.trust = crate::relations::port_trust::Anchor::SERVER_CA.into()
     }),

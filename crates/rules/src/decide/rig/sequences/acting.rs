@@ -104,7 +104,18 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             model.servers.add_learner(through, peer_url).map_err(StepError::Retry)
         }
         Step::CompareMembers => model.compare_on_sign(w),
-        Step::MakeDataDirectories => Ok(()),
+        Step::MakeDataDirectories | Step::MeasureFullDatabase => Ok(()),
+        Step::DefragmentFullDatabase => {
+            model.units.get_mut(&number).ok_or_else(gone)?.host.member.no_space.defragmented_s =
+                Some(w.now_s);
+            Ok(())
+        }
+        Step::DisarmNoSpace => {
+            cluster(model, number, w)?;
+            model.units.get_mut(&number).ok_or_else(gone)?.host.member.no_space.disarmed_s = Some(w.now_s);
+            model.disarm_no_space();
+            Ok(())
+        }
         Step::RewriteDatabase => {
             model.servers.all.entry(number).or_default().deleted = None;
             Ok(())

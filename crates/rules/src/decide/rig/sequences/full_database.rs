@@ -5,22 +5,26 @@ use etcd_charm_ports::etcd::{Alarm, AlarmKind};
 use proptest::prelude::*;
 
 use super::acting::Outcome;
-use super::model::Model;
+use super::model::{Model, Unit};
 use super::pauses::PAUSE;
 use super::raft::Machine;
 use super::settling::run_hooks;
 use super::{Op, explore, play};
 use crate::relations::cluster::UnitRecord;
 use crate::step::StepError;
-use crate::world::World;
 use crate::world::quota_restart::why_not_without_lock;
 use crate::world::restart_safety::{Dependents, RestartKind, dependents};
+use crate::world::{FullDatabase, OwnServer, Reading, World};
 
+const FULL_BYTES: i64 = 2 << 30;
+const DEFRAGMENTED_BYTES: i64 = 20 << 20;
 const LARGER_QUOTA: i64 = 4 << 30;
 
 /// What takes up the space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Filler {
+    /// A client has compacted the database, so hooks must end the alarm.
+    UnusedPages,
     OldRevisions,
     /// A compaction frees nothing, so only a larger quota helps.
     CurrentKeys,
@@ -29,6 +33,41 @@ pub(crate) enum Filler {
 impl Model {
     pub fn no_space_alarm(&self) -> Option<Alarm> {
         self.full_of.map(|_| Alarm { member: None, kind: AlarmKind::NoSpace })
+    }
+
+    pub fn observe_full_database(&self, w: &mut World) {
+        if self.full_of.is_none() || w.etcd.alarms.known().is_none() {
+            return;
+        }
+        let size = |unit: &Unit| {
+            Some((self.servers.disk(unit.number)?.member, self.file_bytes(unit).unsigned_abs()))
+        };
+        w.etcd.full_database = Some(FullDatabase {
+            file_bytes: self.serving_units().filter_map(size).collect(),
+            is_compacted_by_kubernetes: Reading::Known(false),
+        });
+        if let OwnServer::Answering(own) = &mut w.etcd.own_server {
+            own.db_in_use_bytes = self.bytes_in_use();
+        }
+    }
+
+    fn bytes_in_use(&self) -> i64 {
+        if self.full_of == Some(Filler::UnusedPages) { DEFRAGMENTED_BYTES } else { FULL_BYTES }
+    }
+
+    fn file_bytes(&self, unit: &Unit) -> i64 {
+        if unit.host.member.no_space.defragmented_s.is_some() { self.bytes_in_use() } else { FULL_BYTES }
+    }
+
+    fn serving_units(&self) -> impl Iterator<Item = &Unit> {
+        self.units.values().filter(|unit| self.servers.quorum_of(unit.number).is_some())
+    }
+
+    /// A member that is still full raises the alarm again.
+    pub fn disarm_no_space(&mut self) {
+        if self.serving_units().all(|unit| unit.quota == LARGER_QUOTA || self.file_bytes(unit) < FULL_BYTES) {
+            self.full_of = None;
+        }
     }
 
     pub fn raise_quota(&mut self) {
@@ -50,6 +89,15 @@ impl Model {
     }
 
     pub fn free_database(&mut self) {
+        if self.full_of == Some(Filler::UnusedPages) && self.servers.slow.is_empty() {
+            // Each member may need a round of hooks.
+            for _ in self.numbers() {
+                run_hooks(self);
+            }
+            if self.full_of.is_some() {
+                self.fault.get_or_insert("no hook ends NOSPACE although there is room".into());
+            }
+        }
         self.maintain();
         if self.full_of.is_some() {
             self.raise_quota();
@@ -63,9 +111,8 @@ impl Model {
 
     /// The action `maintain` works on the members that respond. One that is still full raises the alarm again.
     fn maintain(&mut self) {
-        let running =
-            Vec::from_iter(self.units.values().filter(|unit| self.servers.quorum_of(unit.number).is_some()));
-        let has_space = self.full_of == Some(Filler::OldRevisions)
+        let running = Vec::from_iter(self.serving_units());
+        let has_space = self.full_of != Some(Filler::CurrentKeys)
             || running.iter().all(|unit| unit.quota == LARGER_QUOTA);
         if has_space && !running.is_empty() {
             self.full_of = None;
@@ -83,7 +130,11 @@ fn a_quorum_can_always_end_nospace() {
         1 => place().prop_map(|place| vec![Op::Lag(place, true)]),
         2 => place().prop_map(|place| vec![Op::Ask(place, PAUSE), Op::Hook(place)]),
     ];
-    let filler = prop_oneof![1 => Just(Filler::OldRevisions), 4 => Just(Filler::CurrentKeys)];
+    let filler = prop_oneof![
+        2 => Just(Filler::UnusedPages),
+        1 => Just(Filler::OldRevisions),
+        4 => Just(Filler::CurrentKeys),
+    ];
     let op = prop_oneof![
         16 => place().prop_map(Op::Advance),
         6 => place().prop_map(Op::Hook),
@@ -112,4 +163,12 @@ fn a_larger_quota_is_applied_whichever_member_is_down() {
 fn a_larger_quota_is_applied_while_a_member_is_paused() {
     let ops = [Op::Ask(0, PAUSE), Op::Hook(0), Op::FillDatabase(Filler::CurrentKeys), Op::FreeDatabase];
     assert_eq!(play(3, &ops), Ok(()));
+}
+
+#[test]
+fn hooks_free_unused_pages_whichever_member_is_down() {
+    for down in 0..3 {
+        let ops = [Op::SwitchOff(down), Op::FillDatabase(Filler::UnusedPages), Op::FreeDatabase];
+        assert_eq!(play(3, &ops), Ok(()), "{ops:?}");
+    }
 }

@@ -89,6 +89,7 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
     {
         w.host.member.log_end = Reading::Known(LogEnd { term: 1, index: length(disk) });
     }
+    model.observe_full_database(&mut w);
     w.recall_finding();
     w.etcd.contacts = if w.needs_contacts() {
         Reading::Known(model.contacts(&w))

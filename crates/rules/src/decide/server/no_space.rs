@@ -1,0 +1,137 @@
+//! Ends a NOSPACE alarm if the data fits well below the quota. Each unit defragments its own member, because only that
+//! unit can check the member's disk. Any unit disarms the alarm once all files are small enough.
+//!
+//! A full database grants no lock, so the sizes of the files say whose turn it is. A unit compacts, defragments and
+//! disarms at most once an hour each, and does nothing during a CORRUPT alarm.
+
+use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, PortAnswer, quota_bytes};
+
+use crate::decide::{Next, wording};
+use crate::reason::{Reason, StepReason, Warning};
+use crate::step::{Step, StepKind};
+use crate::world::limits::FILLING_PERCENT;
+use crate::world::{FullDatabase, World, quota_restart};
+
+const INTERVAL_S: u64 = 3600;
+const WARNING_S: u64 = 86_400;
+
+/// The steps of a recovery, in order.
+const STEPS: [Step; 4] =
+    [Step::CompactFullDatabase, Step::MeasureFullDatabase, Step::DefragmentFullDatabase, Step::DisarmNoSpace];
+
+pub(crate) fn next(w: &World) -> Option<Next> {
+    let full = w.etcd.full_database.as_ref().filter(|_| is_safe(w))?;
+    let own = w.own_voter().filter(|own| w.is_healthy(own.member))?;
+    let quota = quota_bytes(quota_restart::quota(w)?);
+    let record = &w.host.member.no_space;
+    let oversized = oversized_members(w, full, quota);
+    if oversized.is_empty() && !is_recent(w, record.disarmed_s) {
+        return once(w, Step::DisarmNoSpace);
+    }
+    if !oversized.contains(&own.member) || is_recent(w, record.defragmented_s) {
+        return None;
+    }
+    let in_use = own.db_in_use_bytes.unsigned_abs();
+    if in_use >= quota / 2
+        && may_compact(w, full)
+        && let Some(next) = once(w, Step::CompactFullDatabase)
+    {
+        return Some(next);
+    }
+    if !w.attempts.done(StepKind::MeasureFullDatabase) {
+        return once(w, Step::MeasureFullDatabase);
+    }
+    let voters = wording::voters(w.members()?).map(|member| member.id);
+    let first =
+        voters.filter(|id| oversized.contains(id)).min_by_key(|id| (own.raft_leader == Some(*id), *id));
+    if first == Some(own.member) && fits(in_use, quota) {
+        return once(w, Step::DefragmentFullDatabase);
+    }
+    None
+}
+
+/// This step, unless the hook has already done or abandoned it.
+fn once(w: &World, step: Step) -> Option<Next> {
+    if w.attempts.done(step.kind()) {
+        return None;
+    }
+    Next::unless_failed(w, step)
+}
+
+fn is_safe(w: &World) -> bool {
+    let (Some(members), Some(alarms)) = (w.members(), w.etcd.alarms.known()) else { return false };
+    !alarms.is_empty()
+        && alarms.iter().all(|alarm| alarm.kind == AlarmKind::NoSpace)
+        && !members.iter().any(|member| is_busy(w, member))
+        && w.etcd.divergence.is_none()
+        && w.host.disk.deleted.is_none()
+        && w.host.half_done().is_none()
+}
+
+/// Whether the member is leaving, or runs without serving, as it does during a defragmentation.
+fn is_busy(w: &World, member: &Member) -> bool {
+    if w.is_healthy(member.id) {
+        return w.is_leaving(member);
+    }
+    let port = w.contact(&member.name).map(|contact| contact.client);
+    member.is_started() && !matches!(port, Some(PortAnswer::Silent | PortAnswer::Refused))
+}
+
+/// The members that would soon raise the alarm again. Their quotas differ while a new one is rolled out.
+fn oversized_members(w: &World, full: &FullDatabase, own_quota: u64) -> Vec<MemberId> {
+    let quota_of = |id| {
+        let peer = w.peers.all().find(|peer| peer.record.member == Some(id));
+        peer.and_then(|peer| peer.record.quota).map_or(own_quota, quota_bytes)
+    };
+    full.file_bytes.iter().filter(|(id, bytes)| !fits(**bytes, quota_of(**id))).map(|(id, _)| *id).collect()
+}
+
+fn fits(bytes: u64, quota: u64) -> bool {
+    bytes.saturating_mul(100) / quota < FILLING_PERCENT
+}
+
+/// Kubernetes would discard this history itself, but it writes a key first, which fails during the alarm.
+fn may_compact(w: &World, full: &FullDatabase) -> bool {
+    full.is_compacted_by_kubernetes.known() == Some(&true)
+        && w.options.as_ref().is_ok_and(|options| options.defrag_window.is_some())
+        && !is_recent(w, w.host.member.no_space.compacted_s)
+}
+
+/// A time far in the future comes from a clock that was wrong, and does not count.
+fn is_recent(w: &World, at_s: Option<u64>) -> bool {
+    at_s.is_some_and(|at_s| w.now_s.abs_diff(at_s) < INTERVAL_S)
+}
+
+/// Whether the other units should run a hook now, to take their turn or to update their status.
+pub(crate) fn has_progressed(w: &World) -> bool {
+    let changes = [StepKind::CompactFullDatabase, StepKind::DefragmentFullDatabase, StepKind::DisarmNoSpace];
+    changes.into_iter().any(|step| w.attempts.done(step))
+}
+
+/// The failed step that has kept this hook from ending the alarm.
+pub(crate) fn failure(w: &World) -> Option<Reason> {
+    w.etcd.full_database.as_ref()?;
+    STEPS.iter().find_map(|step| {
+        let why = w.attempts.failed(step.kind())?.to_owned();
+        Some(StepReason::GivenUp { step: step.to_string(), why }.into())
+    })
+}
+
+/// Nobody may have seen the alarm, and its cause may still be there.
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    Some(Warning::WasFull { at: wording::utc(last_step_s(w)?) })
+}
+
+/// When the warning expires.
+pub(crate) fn note_ends_s(w: &World) -> Option<u64> {
+    Some(last_step_s(w)? + WARNING_S)
+}
+
+fn last_step_s(w: &World) -> Option<u64> {
+    let record = &w.host.member.no_space;
+    let times = [record.compacted_s, record.defragmented_s, record.disarmed_s];
+    times.into_iter().flatten().filter(|at_s| w.now_s.abs_diff(*at_s) < WARNING_S).max()
+}
+
+#[cfg(test)]
+mod tests;

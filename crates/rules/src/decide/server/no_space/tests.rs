@@ -1,0 +1,131 @@
+//! The rule and its invariants in the checker, on the same worlds.
+
+use etcd_charm_ports::etcd::Alarm;
+
+use super::*;
+use crate::decide::reports::status;
+use crate::decide::rig::check::verdict;
+use crate::decide::rig::worlds::{answer_ports, done, fill_database, settled, three};
+use crate::options::Calendar;
+use crate::world::{Health, Membership, OwnServer, Reading};
+
+/// The default quota is 2048 MiB, and unit 0 has the raft leader.
+fn full(own: u32, in_use_mib: i64) -> World {
+    let mut w = settled(own, &three());
+    fill_database(&mut w, 2048, in_use_mib);
+    w.attempts.done.insert(StepKind::MeasureFullDatabase);
+    w
+}
+
+fn resize(w: &mut World, member: u64, mib: u64) {
+    w.etcd.full_database.as_mut().unwrap().file_bytes.insert(MemberId(member), mib << 20);
+}
+
+fn lose_last_member(w: &mut World, ports: PortAnswer) {
+    w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
+    w.etcd.full_database.as_mut().unwrap().file_bytes.remove(&MemberId(102));
+    answer_ports(w, ports, ports);
+}
+
+/// The rule takes the step in `w`. After each change it does not, and the checker would object.
+#[track_caller]
+fn assert_prevented(w: &World, step: Step, changes: &[fn(&mut World)]) {
+    let common: [fn(&mut World); 4] = [
+        |w| {
+            let kinds = [AlarmKind::NoSpace, AlarmKind::Corrupt];
+            w.etcd.alarms = Reading::Known(kinds.map(|kind| Alarm { member: None, kind }).to_vec());
+        },
+        |w| w.etcd.alarms = Reading::Unknown("timed out".into()),
+        |w| w.etcd.membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: three() },
+        |w| lose_last_member(w, PortAnswer::Open),
+    ];
+    let decision = Next::Do(step);
+    assert_eq!(crate::decide::next(w), decision);
+    for (at, change) in changes.iter().chain(&common).enumerate() {
+        let mut w = w.clone();
+        change(&mut w);
+        assert_eq!(next(&w), None, "{at}");
+        assert!(verdict(&w, &decision).is_err(), "{at}");
+    }
+}
+
+#[test]
+fn only_the_history_of_kubernetes_is_compacted_and_only_with_a_window() {
+    let mut w = full(2, 2000);
+    w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("Sun 12:00");
+    let changes: [fn(&mut World); 4] = [
+        |w| w.juju.options.as_mut().unwrap().defrag_window = None,
+        |w| w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes = Reading::Known(false),
+        |w| {
+            w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes =
+                Reading::Unknown("denied".into())
+        },
+        |w| w.host.member.no_space.compacted_s = Some(w.now_s - 3599),
+    ];
+    assert_prevented(&w, Step::CompactFullDatabase, &changes);
+}
+
+#[test]
+fn the_space_in_use_is_measured_once_and_health_still_names_the_alarm() {
+    let mut w = full(1, 2000);
+    assert_eq!(next(&w), None);
+    w.attempts.done.clear();
+    assert_prevented(&w, Step::MeasureFullDatabase, &[]);
+    assert!(status::diagnosis(&w).unwrap().to_string().starts_with("NOSPACE alarm"));
+}
+
+#[test]
+fn a_member_is_defragmented_if_that_helps_and_at_most_once_an_hour() {
+    let mut w = full(1, 1600);
+    w.host.member.no_space.defragmented_s = Some(w.now_s - 3600);
+    let changes: [fn(&mut World); 2] = [
+        |w| w.now_s -= 1,
+        |w| {
+            let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!() };
+            own.db_in_use_bytes = 1650 << 20;
+        },
+    ];
+    assert_prevented(&w, Step::DefragmentFullDatabase, &changes);
+}
+
+#[test]
+fn members_take_turns_with_the_raft_leader_last() {
+    let mut worlds = [0, 1, 2].map(|own| full(own, 20));
+    for turn in [1, 2, 0] {
+        for (own, w) in (0..).zip(&mut worlds) {
+            assert_eq!(next(w), (own == turn).then_some(Next::Do(Step::DefragmentFullDatabase)));
+            resize(w, 100 + turn, 20);
+        }
+    }
+}
+
+#[test]
+fn the_alarm_is_disarmed_once_every_running_member_fits_its_own_quota() {
+    let mut w = settled(0, &three());
+    fill_database(&mut w, 1000, 1000);
+    lose_last_member(&mut w, PortAnswer::Silent);
+    let changes: [fn(&mut World); 3] = [
+        |w| resize(w, 101, 1650),
+        |w| w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.quota = Some(1 << 30),
+        |w| w.host.member.no_space.disarmed_s = Some(w.now_s - 3599),
+    ];
+    assert_prevented(&w, Step::DisarmNoSpace, &changes);
+}
+
+#[test]
+fn a_failed_step_is_reported_after_the_alarm() {
+    let mut w = full(1, 20);
+    w.attempts.failed.insert(StepKind::DefragmentFullDatabase, "the disk is full".into());
+    let message = status::diagnosis(&w).unwrap().to_string();
+    assert!(message.starts_with("NOSPACE alarm") && message.ends_with("the disk is full"), "{message}");
+}
+
+#[test]
+fn the_warning_lasts_a_day() {
+    let mut w = settled(0, &three());
+    w.host.member.no_space.disarmed_s = Some(w.now_s - 86_399);
+    assert!(done(crate::decide::next(&w)).message.contains("(database was full at "));
+    assert_eq!(note_ends_s(&w), Some(w.now_s + 1));
+    w.now_s += 1;
+    assert_eq!(note(&w), None);
+}
