@@ -69,6 +69,36 @@ async fn watch_is_told(client: &Client, from: i64) -> i64 {
 }
 
 #[test]
+fn a_walk_sees_every_record_once_while_the_server_reuses_pages() {
+    on_every_version(async |binaries| {
+        let pki = Pki::new();
+        let server = Server::alone(&binaries, &pki).await;
+        let client = patient(&server);
+        fill(&client).await;
+        // Hashing makes the server commit first.
+        client.preload_database().await.unwrap();
+        let database = Path::new(&server.settings.data_dir).join("member/snap/db");
+        let runtime = tokio::runtime::Handle::current();
+        let keys_with_commits = move |mut commits| {
+            let mut keys = Vec::new();
+            let walked = Pages::walk_live_bucket(&database, revisions::RECORDS, &mut |record| {
+                for _ in 0..std::mem::take::<u32>(&mut commits) {
+                    runtime.block_on(client.put(b"busy", &[7; 3000])).unwrap();
+                    runtime.block_on(client.preload_database()).unwrap();
+                }
+                keys.push(record.key.to_vec());
+                Ok(())
+            });
+            walked.map(|()| keys).unwrap()
+        };
+        let walks = tokio::task::spawn_blocking(move || [0, 20, 20, 0].map(keys_with_commits)).await.unwrap();
+        assert_eq!(walks[3].len(), walks[0].len() + 40);
+        assert!(walks[2].len() >= walks[0].len() + 20);
+        assert!(walks.is_sorted_by(|earlier, later| later.starts_with(earlier)));
+    });
+}
+
+#[test]
 fn a_database_is_described_as_its_server_would() {
     on_every_version(async |binaries| {
         let pki = Pki::new();

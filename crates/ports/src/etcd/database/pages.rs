@@ -25,6 +25,9 @@ const LEAF_BYTES_MAX: usize = 5 * crate::etcd::tuning::REQUEST_BYTES_MAX;
 /// Branches have only keys, and those are short in all of etcd's large buckets.
 const BRANCH_BYTES_MAX: usize = 1 << 20;
 
+/// A walk through a live file ends after this many attempts in a row that find no further item.
+const FUTILE_ATTEMPTS_MAX: u32 = 10;
+
 /// Whether a file that starts like this is one of bbolt.
 pub fn starts_like_database(head: &[u8]) -> bool {
     head.get(HEADER..).and_then(ByteOrder::of_magic).is_some()
@@ -142,7 +145,7 @@ impl Pages {
 
     /// Reads a whole tree, and checks that its keys are in order. That also means that no leaf is read twice.
     pub fn walk(&self, top: &Node, visit: Visitor<'_>) -> io::Result<()> {
-        self.walk_below(top, (&[], None), 0, visit)
+        self.walk_below(top, (&[], None), None, 0, visit)
     }
 
     /// The same for a bucket, if there is one with this name.
@@ -150,10 +153,46 @@ impl Pages {
         self.bucket(name)?.map_or(Ok(()), |top| self.walk(&top, visit))
     }
 
+    /// Reads a bucket of a running server, which may reuse pages meanwhile. The walk then opens the file again, and
+    /// continues after the last key that it has seen.
+    pub fn walk_live_bucket(path: &Path, name: &[u8], visit: Visitor<'_>) -> io::Result<()> {
+        let mut last_key = Vec::new();
+        let mut futile_attempts = 0;
+        loop {
+            let after = last_key.clone();
+            let walked = Pages::open(path)?.resume_walk(name, &mut last_key, visit);
+            futile_attempts = if last_key == after { futile_attempts + 1 } else { 0 };
+            let may_be_reused =
+                walked.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidData);
+            if !may_be_reused || futile_attempts == FUTILE_ATTEMPTS_MAX {
+                return walked;
+            }
+        }
+    }
+
+    /// Visits the items after `last_key`, and advances that key.
+    fn resume_walk(&self, name: &[u8], last_key: &mut Vec<u8>, visit: Visitor<'_>) -> io::Result<()> {
+        let Some((top, end)) = self.bucket(name)?.zip(self.last_key(name)?) else { return Ok(()) };
+        let after = last_key.clone();
+        self.walk_below(&top, (&[], None), Some(&after), 0, &mut |item| {
+            let key = item.key;
+            visit(item)?;
+            key.clone_into(last_key);
+            Ok(())
+        })?;
+        // The last page may have been split, and then reused for its own first half.
+        if *last_key < end {
+            return Err(damaged("a page was overwritten"));
+        }
+        Ok(())
+    }
+
+    /// Only a walk through a live file has `resume_after`, the last key that it has seen.
     fn walk_below(
         &self,
         node: &Node,
         bounds: Bounds<'_>,
+        resume_after: Option<&[u8]>,
         depth: usize,
         visit: Visitor<'_>,
     ) -> io::Result<()> {
@@ -166,16 +205,30 @@ impl Pages {
         }
         let key_of =
             |index| if is_leaf { Ok(node.item(index)?.key) } else { node.child(index).map(|to| to.0) };
+        // A reused page may hold later keys of the same bucket, which would be in order but leave a gap.
+        if resume_after.is_some() && depth > 0 && key_of(0)? != bounds.0 {
+            return Err(damaged("a page was overwritten"));
+        }
         for index in 0..count {
             let key = key_of(index)?;
             let next = if index + 1 < count { Some(key_of(index + 1)?) } else { bounds.1 };
             if key < bounds.0 || next.is_some_and(|next| next <= key) {
                 return Err(damaged("its keys are out of order"));
             }
+            let upper_bound = if is_leaf { Some(key) } else { next };
+            if upper_bound.zip(resume_after).is_some_and(|(bound, seen)| bound <= seen) {
+                continue;
+            }
             if is_leaf {
                 visit(node.item(index)?)?;
             } else {
-                self.walk_below(&self.node(node.child(index)?.1)?, (key, next), depth + 1, visit)?;
+                self.walk_below(
+                    &self.node(node.child(index)?.1)?,
+                    (key, next),
+                    resume_after,
+                    depth + 1,
+                    visit,
+                )?;
             }
         }
         Ok(())

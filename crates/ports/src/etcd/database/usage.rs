@@ -42,7 +42,7 @@ pub struct Usage {
     pub largest_prefixes: Vec<(String, Share)>,
     /// The keys with several revisions, by their number. Among very many keys, a key's early revisions may be missed.
     pub most_revised_keys: Vec<(String, Share)>,
-    /// Why the last records are not counted: the timeout has passed, or a running server has reused their pages.
+    /// Why the last records are not counted: the timeout has passed, or their pages could not be read.
     pub cut_short: Option<io::Error>,
 }
 
@@ -51,7 +51,9 @@ pub fn usage(database: &Path, count: usize, timeout: Duration) -> io::Result<Usa
     let deadline = Instant::now() + timeout;
     let mut levels: [BTreeMap<Vec<u8>, Share>; LEVELS] = Default::default();
     let mut keys = KeyCounts::default();
-    let walked = Pages::open(database)?.walk_bucket(RECORDS, &mut |record| {
+    // A file that cannot be opened is an error, not a scan that was cut short.
+    Pages::open(database)?;
+    let walked = Pages::walk_live_bucket(database, RECORDS, &mut |record| {
         if Instant::now() >= deadline {
             return Err(io::ErrorKind::TimedOut.into());
         }
