@@ -8,21 +8,29 @@ use etcd_charm_ports::host::disk;
 use etcd_charm_ports::paths::{DATA, STORAGE_DATA};
 use etcd_charm_rules::world::room::for_member;
 
+const LOWER_RETENTION: &str = "lower backup_keep, backup_log_window and backup_retention";
+
 /// Fails unless this many bytes can be written to the directory, and, on a machine with a member, its WAL could still
 /// grow beside them.
 pub(super) fn check(directory: &Path, bytes: u64) -> Result<()> {
+    check_with_remedy(directory, bytes, "free some space, or enlarge that disk")
+}
+
+fn check_with_remedy(directory: &Path, bytes: u64, remedy: &str) -> Result<()> {
     directory.metadata().with_context(|| format!("cannot use the directory {}", directory.display()))?;
     let needed = if data_disk().is_some() { for_member(bytes, 0) } else { bytes };
-    disk::check(directory, needed, "free some space, or enlarge that disk")
+    disk::check(directory, needed, remedy)
 }
 
 /// Fails unless this many bytes can stay in the directory for good. On etcd's own disk a whole quota must stay free:
 /// that lets the database grow to its quota, and then be defragmented to its present size.
 pub(super) fn check_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> Result<()> {
     if data_disk().is_none() || data_disk() != disk(directory) {
-        return check(directory, bytes);
+        return check_with_remedy(directory, bytes, &format!("free some space, or {LOWER_RETENTION}"));
     }
-    let remedy = "free some space, lower quota_backend_bytes, or back up to another disk or a bucket";
+    let remedy = &format!(
+        "free some space, lower quota_backend_bytes, back up to another disk or a bucket, or {LOWER_RETENTION}"
+    );
     disk::check(directory, for_member(bytes.saturating_add(quota_bytes), 0), remedy).context(
         "the directory is on etcd's own disk, which must keep at least as much free space as etcd's quota",
     )

@@ -71,6 +71,8 @@ pub(super) struct JobTimers {
     /// When this unit took its last few full backups, newest first.
     fulls_taken_at: Vec<ServiceTime>,
     pub is_pruning_due: bool,
+    /// The earliest time for another attempt to apply a changed retention.
+    pub pruning_retry_at: ServiceTime,
 }
 
 impl JobTimers {

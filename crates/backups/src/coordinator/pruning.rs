@@ -1,9 +1,33 @@
 //! When old objects are deleted, and which. Pure.
 
+use std::time::Duration;
+
+use etcd_charm_rules::options::Tiers;
+use etcd_charm_rules::world::backups::Settings;
+use serde::{Deserialize, Serialize};
+
 use super::Coordinator;
 use crate::catalog::deletion::Pruning;
 use crate::catalog::retention::{self, Expired, Policy};
 use crate::catalog::{Manifests, Source};
+
+/// The time between two attempts to apply a changed retention. Each attempt lists the whole store.
+const RETRY_INTERVAL: Duration = Duration::from_mins(2);
+
+/// The options that decide what is deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Retention {
+    keep: usize,
+    tiers: Tiers,
+    log_window_s: u64,
+}
+
+impl Retention {
+    pub fn of(settings: &Settings) -> Retention {
+        Retention { keep: settings.keep, tiers: settings.tiers, log_window_s: settings.log_window_s }
+    }
+}
 
 impl Coordinator {
     /// Old backups are deleted after a failure too: a store that is full would otherwise stay so.
@@ -11,9 +35,20 @@ impl Coordinator {
         self.jobs.is_pruning_due = true;
     }
 
-    /// Whether a round of pruning begins now. One follows each of this unit's attempts at a full backup.
+    /// Whether a round of pruning begins now. One follows each of this unit's attempts at a full backup, and each
+    /// change of the retention. Every unit applies that change, because a full store may have no writer.
     pub fn begin_pruning(&mut self) -> bool {
+        let has_changed = self.saved.store.retention != Some(Retention::of(&self.settings));
+        if has_changed && self.ready().is_some() && self.now() >= self.jobs.pruning_retry_at {
+            self.jobs.pruning_retry_at = self.now() + RETRY_INTERVAL;
+            self.jobs.is_pruning_due = true;
+        }
         std::mem::take(&mut self.jobs.is_pruning_due)
+    }
+
+    /// Notes that a round has deleted all expired objects that are not locked.
+    pub fn end_pruning(&mut self) {
+        self.saved.store.retention = Some(Retention::of(&self.settings));
     }
 
     /// What is deleted from `source`, which is listed completely; `None` unless its newest timeline is this member's.

@@ -8,13 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use super::clocks::{ClockReading, Clocks, TimeRange};
 use super::lag::Lag;
+use super::pruning::Retention;
 use crate::catalog::Source;
 use crate::catalog::retention::Window;
 use crate::format::names::{Full, Origin, Point, Segment, TimelineId, Tip};
 use crate::time::{ServiceTime, Uptime};
 
-/// The window of the change log has at most this many landmarks, so retention deletes up to a hundredth of a window
-/// late.
+/// The window of the change log is divided into this many periods with at most two landmarks each, so retention deletes
+/// up to a hundredth of a window late.
 const LANDMARKS: u32 = 100;
 
 /// The state of the backup service that is saved in a file.
@@ -104,6 +105,9 @@ pub struct KnownStore {
     pub read_back_due: ServiceTime,
     /// The last object that was read back, while a round is under way.
     pub read_until: Option<(TimelineId, Point)>,
+    /// The options with which this unit last pruned the store, or first used it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) retention: Option<Retention>,
 }
 
 impl SavedState {
@@ -127,6 +131,7 @@ impl SavedState {
                 ..KnownStore::default()
             };
         }
+        self.store.retention.get_or_insert(Retention::of(settings));
         self.store.read_back_due = self.store.read_back_due.min(self.next_read_back(settings));
         let cluster = Some((settings.cluster, settings.era));
         let is_other = self.cluster != cluster || is_other_store;
@@ -186,11 +191,11 @@ impl SavedState {
     pub fn note_landmark(&mut self, timeline: TimelineId, full: Full, window: Duration) {
         let now = self.now();
         let landmarks = &mut self.store.landmarks;
-        let is_new = landmarks.last().is_none_or(|last| {
-            let has_changed = last.timeline != timeline || last.full != full;
-            has_changed && now >= last.at + window / LANDMARKS
-        });
-        if is_new {
+        if landmarks.last().is_none_or(|last| last.timeline != timeline || last.full != full) {
+            // The latest backup always gets a landmark, so that a shorter window can take effect immediately.
+            if matches!(landmarks[..], [.., previous, _] if now < previous.at + window / LANDMARKS) {
+                landmarks.pop();
+            }
             landmarks.push(Landmark { at: now, timeline, full });
         }
         let old = landmarks.iter().take_while(|landmark| landmark.at + window < now).count();

@@ -10,7 +10,8 @@ use super::lineage::Answer;
 use super::role::Role;
 use super::trouble::{Critical, Failure, Trouble, Warning};
 use super::*;
-use crate::catalog::tests::{id, point, source, timeline, tip};
+use crate::catalog::retention::Expired;
+use crate::catalog::tests::{id, manifests, point, source, timeline, tip};
 use crate::catalog::{Manifest, Source, Timeline};
 use crate::format::names::{Drill, Segment, TimelineId};
 use crate::time::Uptime;
@@ -94,6 +95,14 @@ impl Scene {
     fn started(&self, now_s: u64) -> Coordinator {
         let mut coordinator =
             Coordinator::new(self.settings.clone(), SavedState::default(), "boot", at(now_s));
+        self.list(&mut coordinator, now_s);
+        coordinator
+    }
+
+    /// Restarts the service with this scene's settings.
+    fn restarted(&self, before: &Coordinator, now_s: u64) -> Coordinator {
+        let saved = serde_json::from_value(serde_json::json!(before.saved)).unwrap();
+        let mut coordinator = Coordinator::new(self.settings.clone(), saved, "boot", at(now_s));
         self.list(&mut coordinator, now_s);
         coordinator
     }
@@ -473,4 +482,39 @@ fn what_was_green_without_being_true_is_reported() {
             "{words}"
         );
     }
+}
+
+#[test]
+fn a_changed_retention_is_applied_without_a_full_backup_until_a_round_completes() {
+    let changes: [Change; 3] =
+        [|it| it.settings.keep = 2, |it| it.settings.log_window_s = 60, |it| it.settings.tiers.daily = 1];
+    for change in changes {
+        let mut scene = scene(1);
+        let mut coordinator = scene.restarted(&scene.started(1000), 1001);
+        assert!(!coordinator.begin_pruning());
+        change(&mut scene);
+        coordinator = scene.restarted(&coordinator, 1002);
+        assert!(coordinator.begin_pruning());
+        assert!(!coordinator.begin_pruning());
+        scene.list(&mut coordinator, 1200);
+        assert!(coordinator.begin_pruning());
+        coordinator.end_pruning();
+        assert!(!scene.restarted(&coordinator, 2000).begin_pruning());
+    }
+}
+
+#[test]
+fn a_shorter_window_frees_recent_backups_but_not_those_that_it_needs() {
+    let mut scene = scene(1);
+    scene.settings.log_window_s = 7 * 24 * HOUR_S;
+    let mut coordinator = scene.started(1000);
+    scene.source.timelines[0] = timeline(id(1), &[100, 200], &[(101, 200)]);
+    scene.list(&mut coordinator, 1010);
+    scene.settings.log_window_s = 60;
+    let expired = |now_s| {
+        let pruning = scene.restarted(&coordinator, now_s).pruning(&scene.source, &manifests(&scene.source));
+        pruning.unwrap().expired
+    };
+    assert_eq!(expired(1070), []);
+    assert_eq!(expired(1071), [Expired::Full(scene.source.timelines[0].fulls[0])]);
 }

@@ -31,6 +31,9 @@ async fn prune(shared: &Shared, lister: &Lister<'_>) -> Result<()> {
     let writer = store.writer(&shared.settings);
     let folder = OwnFolder { writer, source: &source };
     let deleted = deletion::carry_out(store, &source.name, &pruning, &folder).await;
+    if deleted.as_ref().err().is_none_or(is_refusal) {
+        shared.coordinator().end_pruning();
+    }
     let swept = writer.sweep().await;
     if !pruning.expired.is_empty() {
         lister.audit(Depth::LATEST).await?;
