@@ -130,6 +130,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::MeasureFullDatabase => Box::pin(no_space::measure(world)).await,
         Step::DefragmentFullDatabase => Box::pin(no_space::defragment_own_member(world)).await,
         Step::DisarmNoSpace => Box::pin(no_space::disarm(world)).await,
+        Step::NoteUnhealthyMembers(since_s) => Ok(no_space::note_unhealthy(since_s, world)?),
         Step::WriteConfig { settings, version, restart } => {
             Ok(config_change::write(settings, version, *restart, world)?)
         }

@@ -1,6 +1,7 @@
 //! The steps with which hooks end a NOSPACE alarm. Each lists the alarms again just before its change, because another
 //! unit or an operator may have been faster, or a restore may have begun.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Context as _;
@@ -70,6 +71,10 @@ pub(super) async fn disarm(world: &World) -> Result<(), StepError> {
         log_usage(world).await;
     }
     Ok(())
+}
+
+pub(super) fn note_unhealthy(since_s: &BTreeMap<String, u64>, world: &World) -> anyhow::Result<()> {
+    save(&NoSpaceRecord { unhealthy_since_s: since_s.clone(), ..world.host.member.no_space.clone() })
 }
 
 /// The raised alarms, if there are any and all of them are NOSPACE. Otherwise the rules have to decide again.

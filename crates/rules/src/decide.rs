@@ -111,6 +111,7 @@ fn manage(w: &World) -> Option<Next> {
         .or_else(|| paused::next(w))
         .or_else(|| prepare(w))
         .or_else(|| serve(w))
+        .or_else(|| no_space::track_unhealthy_members(w))
         .or_else(|| no_space::next(w))
         .or_else(|| change(w))
         .or_else(|| tidy_up(w))

@@ -245,6 +245,9 @@ pub enum Step {
     /// Disarm all NOSPACE alarms, and confirm that etcd accepts writes.
     #[display("Disarming the NOSPACE alarm")]
     DisarmNoSpace,
+    /// Record since when these members have been unhealthy (Unix time, in seconds), by member name.
+    #[display("Recording which members delay the restart for a larger quota")]
+    NoteUnhealthyMembers(BTreeMap<String, u64>),
     /// Create the directories of log and database if they were deleted: etcd exits when it cannot list them.
     #[display("Making sure that the running etcd has its directories")]
     MakeDataDirectories,

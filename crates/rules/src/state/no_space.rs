@@ -1,5 +1,7 @@
 //! What this unit's hooks have done about a NOSPACE alarm.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// Times are Unix times, in seconds. Each is saved after its step, so the next hook repeats an interrupted step.
@@ -12,4 +14,6 @@ pub struct NoSpaceRecord {
     pub defragmented_s: Option<u64>,
     /// When a hook last disarmed the alarm.
     pub disarmed_s: Option<u64>,
+    /// Since when each unhealthy member has delayed a restart for a larger quota, by member name.
+    pub unhealthy_since_s: BTreeMap<String, u64>,
 }

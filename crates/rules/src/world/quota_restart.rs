@@ -4,13 +4,14 @@
 //!
 //! Members that stay unhealthy are skipped. A restart beside them may interrupt reads, but writes already fail.
 
-use etcd_charm_ports::etcd::{AlarmKind, quota_bytes};
+use std::collections::BTreeMap;
+
+use etcd_charm_ports::etcd::{AlarmKind, Member, patience, quota_bytes};
 
 use super::{Peer, World, quota};
 use crate::step::StepKind;
 
-/// A hook skips unhealthy members once it has run for this many seconds, which outlasts a usual restart. A member that
-/// takes longer to load its database is skipped too.
+/// A hook skips no unhealthy member until it has run for this many seconds.
 const GRACE_S: u64 = 20;
 
 /// The quota of the running server in bytes, 0 for etcd's default. While a restart is due, the previously
@@ -52,13 +53,45 @@ pub(super) fn is_needed(w: &World) -> bool {
 
 /// Whether that restart has also waited long enough for unhealthy members.
 pub(super) fn is_urgent(w: &World) -> bool {
-    is_needed(w) && w.attempts.refused(StepKind::RestartService) && w.attempts.run_age_s >= GRACE_S
+    is_needed(w)
+        && w.attempts.refused(StepKind::RestartService)
+        && w.attempts.run_age_s >= GRACE_S
+        && !unhealthy_voters(w).any(|member| may_be_restarting(w, member))
+}
+
+fn unhealthy_voters(w: &World) -> impl Iterator<Item = &Member> {
+    w.last_known().iter().filter(|member| !member.learner && !w.is_healthy(member.id))
+}
+
+/// A server that is down on a running machine gets as long as a restart may take with this database.
+fn may_be_restarting(w: &World, member: &Member) -> bool {
+    let is_machine_silent = w.contact(&member.name).is_some_and(|contact| !contact.is_there());
+    if is_machine_silent || w.is_member_paused(member) || w.is_lagging(member.id) {
+        return false;
+    }
+    let timeout_s = patience(w.etcd.largest_database_bytes.unwrap_or(0)).as_secs();
+    let since_s = w.host.member.no_space.unhealthy_since_s.get(&member.name);
+    since_s.is_none_or(|since_s| w.now_s.abs_diff(*since_s) < timeout_s)
+}
+
+/// Since when each unhealthy member has delayed this unit's restart, or `None` if that is unknown without a quorum. The
+/// unit records these times, because the wait can outlast a hook.
+pub(crate) fn unhealthy_since_s(w: &World) -> Option<BTreeMap<String, u64>> {
+    w.members().and(w.etcd.alarms.known())?;
+    if !is_needed(w) {
+        return Some(BTreeMap::new());
+    }
+    let recorded = &w.host.member.no_space.unhealthy_since_s;
+    let since_s = |name| recorded.get(name).copied().unwrap_or(w.now_s);
+    Some(unhealthy_voters(w).map(|member| (member.name.clone(), since_s(&member.name))).collect())
 }
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::PortAnswer::{Refused, Silent};
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
+    use crate::decide::rig::worlds::{answer_ports, fill_database, settled, three};
     use crate::world::restart_safety::{RestartKind, restart_blocker};
     use crate::world::{Health, Reading, RestartDue};
 
@@ -99,6 +132,7 @@ mod tests {
             w.etcd.alarms = Reading::Known(vec![alarm]);
             w.attempts.refused.insert(StepKind::RestartService);
             w.attempts.run_age_s = GRACE_S;
+            answer_ports(&mut w, Silent, Silent);
             change(&mut w);
             restart_blocker(&w, kind).is_none()
         };
@@ -107,6 +141,25 @@ mod tests {
         assert!(!may_restart(RestartKind::Plain, |w| w.attempts.run_age_s -= 1), "it may be restarting");
         assert!(!may_restart(RestartKind::Plain, |w| w.etcd.alarms = Reading::Known(vec![])));
         assert!(!may_restart(RestartKind::Plain, |w| w.options.as_mut().unwrap().quota_backend_bytes = 0));
+    }
+
+    #[test]
+    fn a_member_on_a_running_machine_gets_time_to_load_its_database() {
+        let mut w = told(1, Some(0), 4 << 30);
+        fill_database(&mut w, 2048, 2048);
+        w.etcd.largest_database_bytes = Some(2 << 30);
+        w.etcd.health.insert(three()[0].id, Health::Unhealthy("unreachable".into()));
+        answer_ports(&mut w, Refused, Refused);
+        w.attempts.refused.insert(StepKind::RestartService);
+        w.attempts.run_age_s = GRACE_S;
+        assert!(!is_urgent(&w));
+        for (passed_s, is_skipped) in [(0, false), (571, false), (1, true)] {
+            w.now_s += passed_s;
+            w.host.member.no_space.unhealthy_since_s = unhealthy_since_s(&w).unwrap();
+            assert_eq!(is_urgent(&w), is_skipped, "{passed_s}");
+        }
+        w.etcd.health.insert(three()[0].id, Health::Healthy);
+        assert_eq!(unhealthy_since_s(&w), Some(BTreeMap::new()));
     }
 
     #[test]

@@ -80,6 +80,25 @@ fn a_database_that_is_full_everywhere_is_maintained_under_a_writer() {
     model.assert_no_hook_failed();
 }
 
+#[test]
+fn restarts_for_a_larger_quota_wait_for_a_member_that_starts_slowly() {
+    let model = cluster(3);
+    model.configure(QUOTA).settle(3);
+    let slow_start = "printf '[Service]\\nExecStartPre=/bin/sleep 40\\n' \
+        > /etc/systemd/system/snap.etcd.etcd.service.d/slow.conf && systemctl daemon-reload";
+    model.shell("etcd/0", slow_start);
+    model.harm("etcd/0", FILL);
+    let quota = "curl -s -m 5 http://127.0.0.1:2381/metrics | grep ^etcd_server_quota_backend_bytes || true";
+    model.configure("quota_backend_bytes=64000000");
+    wait_until("the first member to stop", || model.shell("etcd/0", quota).is_empty());
+    model.check("etcd/1");
+    let [second, first] = ["etcd/1", "etcd/0"].map(|unit| model.shell(unit, quota).contains("6.4e+07"));
+    assert!(first || !second, "etcd/1 restarted while etcd/0 was down");
+    model.settle(3);
+    model.etcdctl("etcd/2", "put after yes");
+    model.assert_no_hook_failed();
+}
+
 /// The machine that is off has the first turn to restart.
 #[test]
 fn a_full_database_gets_a_larger_quota_while_a_machine_is_off() {

@@ -213,6 +213,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         | Step::RemoveMonitor
         | Step::WriteRevoked(_)
         | Step::CutLog { .. }
+        | Step::NoteUnhealthyMembers(_)
         | Step::WarnOfConfig
         | Step::WarnOfRelease
         | Step::ForgetRefusedUpgrade => Ok(()),

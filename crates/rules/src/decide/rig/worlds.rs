@@ -380,6 +380,7 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
         Step::SpellOutV2(text) => host.server.config = Some(ConfigFile::new(text)),
         Step::WriteDropIn(text) => host.server.drop_in = Some((*text).to_owned()),
         Step::TrustAuthority(ca) => host.tls.trusted = Some(ca.clone()),
+        Step::NoteUnhealthyMembers(since_s) => host.member.no_space.unhealthy_since_s = since_s.clone(),
         Step::DistrustAuthority => host.tls.trusted = None,
         Step::RemoveLeftovers(all) => host.inherited.leftovers.retain(|one| !all.contains(one)),
         Step::PutAway(paths) => host.disk.kept.copies.retain(|copy| !paths.contains(&copy.path)),

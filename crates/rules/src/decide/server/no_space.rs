@@ -50,6 +50,15 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     None
 }
 
+/// Keeps the record that limits how long a restart for a larger quota waits for each member.
+pub(crate) fn track_unhealthy_members(w: &World) -> Option<Next> {
+    let since_s = quota_restart::unhealthy_since_s(w)?;
+    if since_s == w.host.member.no_space.unhealthy_since_s {
+        return None;
+    }
+    Next::unless_failed(w, Step::NoteUnhealthyMembers(since_s))
+}
+
 /// This step, unless the hook has already done or abandoned it.
 fn once(w: &World, step: Step) -> Option<Next> {
     if w.attempts.done(step.kind()) {
