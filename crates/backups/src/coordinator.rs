@@ -10,6 +10,7 @@
 //! - `lagging_member`: how does a unit whose member falls behind let another one take over?
 //! - `jobs`: who does the long work, and when?
 //! - `pruning`: what is deleted, and when?
+//! - `previous_stores`: have the backups followed a move to another store?
 //! - `trouble` and `report`: how healthy are the backups?
 
 pub(crate) mod clocks;
@@ -20,6 +21,7 @@ mod lag;
 mod lagging_member;
 pub mod lineage;
 mod listing_schedule;
+mod previous_stores;
 mod pruning;
 mod recording;
 mod report;

@@ -114,6 +114,7 @@ impl Coordinator {
             view,
         };
         self.remember(source, &findings);
+        self.check_previous_stores(source);
         self.confirm_stored(&findings);
 
         if let Some(before) = &self.findings {
@@ -161,6 +162,7 @@ impl Coordinator {
         if !findings.misses_backups {
             self.saved.forget_lost_landmarks(source);
             self.saved.store.oldest = source.fulls().min().copied();
+            self.saved.store.newest = source.fulls().max().copied();
         }
         self.saved.number = self.saved.highest_number(source);
         if findings.view.lineage.is_some_and(|lineage| lineage != Lineage::Superseded) {

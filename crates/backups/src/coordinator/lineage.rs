@@ -8,8 +8,8 @@ use crate::catalog::{Source, Timeline};
 use crate::format::names::{Link, Origin, Point, TimelineId, Tip};
 
 /// What the operator is told in place of a backup: see [`SavedState::misses_backups`] and [`Lineage::Superseded`].
-pub const MISSING: &str =
-    "the store has lost all backups: mount the backup directory, or run create-backup accept-loss=true";
+pub const MISSING: &str = "the store has lost all backups: mount it if it is a share, copy the backups back, \
+                           or run create-backup accept-loss=true";
 pub(crate) const SUPERSEDED: &str = "this member predates a restore or recovery whose backups are in the \
                                      store, so it takes no backups: see the unit's status";
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::clocks::{ClockReading, Clocks, TimeRange};
 use super::lag::Lag;
+use super::previous_stores::PreviousStore;
 use super::pruning::Retention;
 use crate::catalog::Source;
 use crate::catalog::retention::Window;
@@ -45,6 +46,8 @@ pub struct SavedState {
     /// The highest timeline number that this unit has seen.
     pub number: u32,
     pub store: KnownStore,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) previous_stores: Vec<PreviousStore>,
 }
 
 /// A timeline that this unit has founded.
@@ -98,6 +101,9 @@ pub struct KnownStore {
     place: String,
     /// The store's oldest full backup. Retention deletes that only once there is a later one.
     pub oldest: Option<Full>,
+    /// The store's newest full backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub newest: Option<Full>,
     /// The landmarks, oldest first.
     landmarks: Vec<Landmark>,
     /// When the next round of reading back begins.
@@ -125,6 +131,7 @@ impl SavedState {
         self.tick(now);
         let is_other_store = self.store.place != place(settings);
         if is_other_store {
+            self.remember_previous_store(settings);
             self.store = KnownStore {
                 place: place(settings),
                 read_back_due: ServiceTime::MAX,
@@ -144,6 +151,17 @@ impl SavedState {
         }
         for own in &mut self.own_timelines {
             own.unchecked_after.get_or_insert(own.end);
+        }
+    }
+
+    fn remember_previous_store(&mut self, settings: &Settings) {
+        self.previous_stores.retain(|store| store.location != settings.location.to_string());
+        let Some(location) = self.store.place.strip_suffix(&format!(" {}", settings.source)) else { return };
+        // Earlier versions saved only the oldest backup.
+        let uncopied = self.store.newest.or(self.store.oldest);
+        if uncopied.is_some() {
+            let location = location.to_owned();
+            self.previous_stores.push(PreviousStore { location, left_at: self.now(), uncopied });
         }
     }
 

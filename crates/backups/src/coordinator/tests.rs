@@ -12,7 +12,7 @@ use super::trouble::{Critical, Failure, Trouble, Warning};
 use super::*;
 use crate::catalog::retention::Expired;
 use crate::catalog::tests::{id, manifests, point, source, timeline, tip};
-use crate::catalog::{Manifest, Source, Timeline};
+use crate::catalog::{Manifest, Source, Timeline, flaws, history};
 use crate::format::names::{Drill, Segment, TimelineId};
 use crate::time::Uptime;
 
@@ -517,4 +517,41 @@ fn a_shorter_window_frees_recent_backups_but_not_those_that_it_needs() {
     };
     assert_eq!(expired(1070), []);
     assert_eq!(expired(1071), [Expired::Full(scene.source.timelines[0].fulls[0])]);
+}
+
+/// The unit moves from /srv to /new, by way of a mistyped store. The new store has only a new full backup.
+fn moved() -> (Scene, Coordinator) {
+    let mut scene = scene(1);
+    let before = scene.started(1000);
+    scene.settings.location = Location::Directory("/typo".into());
+    scene.source.timelines.clear();
+    let mistyped = scene.restarted(&before, 1001);
+    scene.settings.location = Location::Directory("/new".into());
+    scene.source.timelines.push(timeline(id(1), &[200], &[(191, 200)]));
+    let coordinator = scene.restarted(&mistyped, 1002);
+    (scene, coordinator)
+}
+
+#[test]
+fn a_move_advises_copying_until_the_whole_history_has_arrived() {
+    let (mut scene, mut coordinator) = moved();
+    assert_eq!(coordinator.trouble(&[], None), Some(Trouble::Warning(Warning::NotCopied("/srv".into()))));
+    let mut after_copy = |fulls: &[i64], log: &[(i64, i64)]| {
+        scene.source.timelines[0] = timeline(id(1), fulls, log);
+        scene.list(&mut coordinator, 1010);
+        coordinator.report(&[], None).trouble
+    };
+    let told = after_copy(&[100, 200], &[(101, 150), (191, 200)]).unwrap();
+    assert!(told.contains("151 to 200: copy the backups from the previous store, /srv;"), "{told}");
+    assert_eq!(after_copy(&[100, 200], &[(101, 200)]), None);
+    assert_eq!(after_copy(&[200], &[(191, 200)]), None, "the copied backups have expired");
+}
+
+#[test]
+fn backups_that_were_not_copied_are_reported_for_a_week_or_until_that_is_accepted() {
+    let (mut scene, coordinator) = moved();
+    assert!(scene.restarted(&coordinator, 6 * 24 * HOUR_S).uncopied_warning().is_some());
+    assert_eq!(scene.restarted(&coordinator, 8 * 24 * HOUR_S).uncopied_warning(), None);
+    scene.source.accepted = flaws::accepted(&history::all(&scene.source));
+    assert_eq!(scene.restarted(&coordinator, 1010).trouble(&[], None), None);
 }

@@ -52,7 +52,9 @@ pub(crate) enum Critical {
     /// The store has lost all backups, and could not be marked so.
     #[display("{MISSING}; until then, no backups are taken")]
     BackupsMissing,
-    #[display("{MISSING}")]
+    #[display(
+        "the store has lost all backups: copy back what you can, then run create-backup accept-loss=true"
+    )]
     BackupsLost,
     #[display("{SUPERSEDED}")]
     Superseded,
@@ -88,6 +90,20 @@ pub(crate) enum Warning {
     /// All that `accept-loss=true` would accept. One damaged segment is often two losses: a hole, and a failed drill.
     #[display("{}: see list-backups, and run create-backup accept-loss=true", name_losses(_0))]
     Losses(Vec<Flaw>),
+    #[display(
+        "{}: copy the backups from the previous store, {previous}; if that does not close the gap, run \
+         create-backup accept-loss=true",
+        name_losses(losses)
+    )]
+    LossesAfterMove {
+        losses: Vec<Flaw>,
+        previous: String,
+    },
+    #[display(
+        "the earlier backups were left in {_0}: copy them to the new store; to continue without them, run \
+         create-backup accept-loss=true"
+    )]
+    NotCopied(String),
     #[display("backup_schedule names no future time: correct it")]
     ScheduleEnded,
     #[display(
@@ -153,7 +169,7 @@ impl Coordinator {
         if let Some(view) = self.view() {
             let losses: Vec<Flaw> = view.open_flaws().cloned().collect();
             if !losses.is_empty() {
-                return Some(Warning::Losses(losses));
+                return Some(self.loss_warning(losses));
             }
             if view.full.is_some() && view.full_due.is_none() {
                 return Some(Warning::ScheduleEnded);
@@ -163,7 +179,10 @@ impl Coordinator {
         if time.earliest != time.latest {
             return Some(Warning::UncertainClock(time.latest.since(time.earliest)));
         }
-        self.is_drill_overdue(no_key.is_none()).then_some(Warning::DrillOverdue)
+        if self.is_drill_overdue(no_key.is_none()) {
+            return Some(Warning::DrillOverdue);
+        }
+        self.uncopied_warning()
     }
 
     fn why_unconfirmed(&self, unconfirmed: Duration) -> Warning {
