@@ -1,6 +1,6 @@
 //! What cannot be restored although the change log's window promises it. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::Source;
@@ -140,16 +140,50 @@ pub(crate) fn evident(source: &Source) -> Vec<Flaw> {
         flaws.retain(|flaw| flaw.kind != FlawKind::Hole || first.is_some_and(|first| first < flaw.until));
     }
     flaws.extend(after_last_backup(&histories));
+    for hole in inner_holes(&histories) {
+        if !flaws.iter().any(|flaw| flaw.kind == FlawKind::Hole && flaw.after == hole.after) {
+            flaws.push(hole);
+        }
+    }
     flaws.retain(|flaw| !source.accepted.contains(&flaw.after));
     flaws
+}
+
+/// The holes that pruning cannot have left, because it deletes a log from its beginning. A copy that never deletes has
+/// expiry markers for a log that it still holds, so a marker alone excuses no hole.
+fn inner_holes(histories: &[History<'_>]) -> Vec<Flaw> {
+    let mut holes = Vec::new();
+    for history in histories {
+        let Some(unbroken_until) = history.unbroken_until() else { continue };
+        let family = histories.iter().filter(|other| other.root().id == history.root().id);
+        let restorable: Vec<Span> = family.flat_map(History::spans).collect();
+        for span in history.spans() {
+            let after = span.to.revision;
+            let next_full = history.whole_fulls().map(|full| full.id.revision).find(|full| *full > after);
+            let Some(until) = next_full.or_else(|| hole_end(history, after)) else { continue };
+            let mut expiries = history.source.expiries.iter();
+            let is_marked = expiries.any(|it| (history.root().id, after) < (it.timeline, it.start.revision));
+            // If a full backup follows, `holes` has judged whether the beginning of the log has expired.
+            let may_have_expired = unbroken_until >= until && (next_full.is_some() || is_marked);
+            let is_filled = restorable.iter().any(|it| (it.from.revision..it.to.revision).contains(&after));
+            if !may_have_expired && !is_filled {
+                holes.push(Flaw { after, until, kind: FlawKind::Hole });
+            }
+        }
+    }
+    holes
+}
+
+/// The last missing revision before the log resumes, if it does.
+fn hole_end(history: &History<'_>, after: i64) -> Option<i64> {
+    history.segments().map(|segment| segment.first.revision - 1).find(|end| *end > after)
 }
 
 /// The first hole that no full backup follows.
 pub(crate) fn after_last_backup(histories: &[History<'_>]) -> Option<Flaw> {
     let last = histories.iter().find(|history| !history.fulls.is_empty())?;
     let after = last.last_restorable();
-    let resumed = last.segments().map(|segment| segment.first.revision - 1).find(|end| *end > after);
-    let until = resumed.unwrap_or(last.timeline.highest());
+    let until = hole_end(last, after).unwrap_or(last.timeline.highest());
     (until > after).then_some(Flaw { after, until, kind: FlawKind::Hole })
 }
 
@@ -177,7 +211,9 @@ pub(crate) fn unreachable_log(source: &Source) -> Option<UnreachableLog> {
 /// of all before the first backup, which only some units may know of.
 pub fn accepted(histories: &[History<'_>]) -> Vec<i64> {
     let earliest = histories.iter().flat_map(History::whole_fulls).min().map(|full| full.id.revision - 1);
-    since(histories, None, Timestamp::ZERO).iter().map(|flaw| flaw.after).chain(earliest).collect()
+    let flaws = since(histories, None, Timestamp::ZERO).into_iter().chain(inner_holes(histories));
+    let revisions: BTreeSet<i64> = flaws.map(|flaw| flaw.after).chain(earliest).collect();
+    revisions.into_iter().collect()
 }
 
 #[cfg(test)]
@@ -220,6 +256,15 @@ mod tests {
             [12..20, 22..24]
         );
         all.accepted = vec![12, 22];
+        assert_eq!(evident(&all), []);
+    }
+
+    #[test]
+    fn a_marker_excuses_only_the_beginning_of_a_log() {
+        let mut all = source([timeline(id(1), &[1, 9, 20], &[(8, 12), (15, 30)])]);
+        all.expiries.push(Expiry { timeline: id(1), start: point(20) });
+        assert_eq!(evident(&all), [Flaw { after: 12, until: 20, kind: FlawKind::Hole }]);
+        all.accepted = accepted(&history::all(&all));
         assert_eq!(evident(&all), []);
     }
 

@@ -129,6 +129,12 @@ impl<'a> History<'a> {
         })
     }
 
+    /// The last revision before the first hole in the change log, wherever that log begins.
+    pub(super) fn unbroken_until(&self) -> Option<i64> {
+        let first = self.segments().next()?;
+        Some(self.chain(first.last.revision).last().unwrap_or(first).last.revision)
+    }
+
     /// The ranges of revisions that can be restored, in order. Between two spans is a hole. Two may also touch: the
     /// second then begins with a full backup of a revision that the change log lacks.
     pub fn spans(&self) -> Vec<Span> {

@@ -16,6 +16,8 @@ pub enum Kind {
     /// The store has the revisions, but they are rebuilt from a backup that has failed its drill.
     Doubtful,
     Hole,
+    /// Retention has deleted the change log with the revisions.
+    Expired,
 }
 
 /// Revisions of one kind. A hole ends before it begins if a full backup has the only revision that the log lacks.
@@ -69,9 +71,15 @@ pub fn backup(source: &Source, full: &Full) -> String {
 pub fn ranges(history: &History<'_>, all: &[History<'_>]) -> Vec<Range> {
     let mut ranges = Vec::new();
     let mut end = end_before(history, all);
+    let unbroken_until = history.unbroken_until().unwrap_or(i64::MAX);
     for span in history.spans() {
         if let Some(end) = end {
-            ranges.push(Range::hole(end, before(span.from)));
+            let is_marked = history
+                .whole_fulls()
+                .any(|full| full.id == span.from && history.source.has_expired_before(full));
+            let kind =
+                if is_marked && unbroken_until >= span.from.revision { Kind::Expired } else { Kind::Hole };
+            ranges.push(Range { kind, ..Range::hole(end, before(span.from)) });
         }
         ranges.extend(split_by_drills(history, span));
         end = Some(span.to);
@@ -128,7 +136,7 @@ mod tests {
     use super::*;
     use crate::catalog::history;
     use crate::catalog::tests::{continuing, id, point, source, timeline};
-    use crate::format::names::{Drill, TimelineId};
+    use crate::format::names::{Drill, Expiry, TimelineId};
     use crate::time::Timestamp;
 
     /// The ranges of the newest history, with short times.
@@ -165,6 +173,14 @@ mod tests {
         let followed_by = |next| source([timeline(id(1), &[5], &[(6, 15)]), timeline(next, &[25], &[])]);
         assert_eq!(shown(&followed_by(id(2)))[0], "    hole       revisions 16 to 24, 00:15 to 00:25");
         assert_eq!(shown(&followed_by(TimelineId { era: Some(1), ..id(2) })).len(), 1);
+    }
+
+    #[test]
+    fn an_expired_log_is_not_called_a_hole() {
+        let mut source = source([timeline(id(1), &[1, 9, 20], &[(8, 12), (15, 30)])]);
+        source.expiries.push(Expiry { timeline: id(1), start: point(20) });
+        assert_eq!(shown(&source)[1], "    expired    revisions 2 to 8, 00:01 to 00:09");
+        assert_eq!(shown(&source)[3], "    hole       revisions 13 to 19, 00:12 to 00:20");
     }
 
     #[test]

@@ -48,7 +48,9 @@ pub fn list(stage: &Stage, shelf: &Shelf) -> Listed {
     for history in &histories {
         for range in overview::ranges(history, others) {
             listed.mentioned.push(range.from.revision..=range.to.revision);
-            if range.kind != Kind::Hole || stage.has(Defect::ListCallsHolesRestorable) {
+            if !matches!(range.kind, Kind::Hole | Kind::Expired)
+                || stage.has(Defect::ListCallsHolesRestorable)
+            {
                 listed.restore_all(shelf, history, range);
             }
         }
