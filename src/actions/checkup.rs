@@ -5,9 +5,11 @@ use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use etcd_charm_backups::catalog::keys;
 use etcd_charm_backups::catalog::listing::{self, Depth};
+use etcd_charm_backups::format::codec::Keys;
 use etcd_charm_ports::juju::Tools;
-use etcd_charm_rules::decide::reports::checkup::{self, Check, Kubernetes, Measured, Stored};
+use etcd_charm_rules::decide::reports::checkup::{self, Check, Kubernetes, Measured, MissingKey, Stored};
 use etcd_charm_rules::world::backups::Location;
 use etcd_charm_rules::world::comparison::Verdict;
 use etcd_charm_rules::world::{Reading, World};
@@ -44,15 +46,22 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         (sync, verdict, usage::with_history(&world.host, USAGE_TIMEOUT, tools).await)
     };
     // One after another, the timeouts of an unreachable store and member would outlast `juju run`.
-    let ((sync, data, usage), is_store_shared, stored, kubernetes, with_links) = tokio::join!(
+    let ((sync, data, usage), is_store_shared, stored, missing_keys, kubernetes, with_links) = tokio::join!(
         Box::pin(members),
         measure(is_shared),
         stored(world, tools),
+        Box::pin(missing_keys(world)),
         kubernetes(world),
         Box::pin(observe::with_contacts(world.clone()))
     );
-    let measured =
-        Measured { sync, is_store_shared, stored: stored.into(), kubernetes: kubernetes.into(), data };
+    let measured = Measured {
+        sync,
+        is_store_shared,
+        stored: stored.into(),
+        missing_keys: missing_keys.into(),
+        kubernetes: kubernetes.into(),
+        data,
+    };
     let checks = checkup::all(&with_links, &measured);
     let open = checks.iter().filter(|check| check.finding.is_some()).count();
     let mut results = Results::from([("not-ok".to_owned(), open.to_string())]);
@@ -95,6 +104,21 @@ async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
     }
     let encrypted = are_encrypted.iter().filter(|is_encrypted| **is_encrypted).count();
     Ok(Stored { encrypted, plain: are_encrypted.len() - encrypted })
+}
+
+async fn missing_keys(world: &World) -> Result<Vec<MissingKey>> {
+    let Opened { settings, store } = Opened::for_report(&world.host)?;
+    ensure!(settings.keys.is_some(), "the backup service has no private key");
+    let private_keys = Keys::load(settings.keys.as_ref()).context("backup_identity")?;
+    let reading = tokio::time::timeout(LISTING, async {
+        let source = listing::source(&store, &settings.source, Depth::LATEST).await?;
+        let manifests = listing::manifests(&store, &source).await?;
+        let missing = keys::missing(&manifests, &private_keys);
+        let is_complete = source.fulls().all(|full| !full.is_encrypted || manifests.contains_key(full));
+        ensure!(is_complete || !missing.is_empty(), "the manifest of an encrypted backup cannot be read");
+        Ok(missing)
+    });
+    reading.await.context("listing the backup store timed out")?
 }
 
 async fn kubernetes(world: &World) -> Result<Kubernetes> {

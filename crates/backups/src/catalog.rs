@@ -9,6 +9,7 @@ pub mod folders;
 pub(crate) mod folding;
 pub mod history;
 pub mod inventory;
+pub mod keys;
 pub mod listing;
 pub mod overview;
 pub(crate) mod retention;
@@ -44,7 +45,7 @@ pub struct Manifest {
 }
 
 /// The manifests of those full backups of which they could be read.
-pub(crate) type Manifests = BTreeMap<Full, Manifest>;
+pub type Manifests = BTreeMap<Full, Manifest>;
 
 impl Manifest {
     pub fn minor(&self) -> Option<Minor> {

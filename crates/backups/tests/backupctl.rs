@@ -353,3 +353,21 @@ fn a_full_disk_is_named_and_left_empty() {
     );
     Home::new().fails(&format!("unshare --mount sh -c '{line}'"), 1, "MiB are free; free some space");
 }
+
+#[test]
+fn a_listing_names_several_keys_and_does_not_vouch_for_an_unreadable_manifest() {
+    let home = Home::new();
+    let list = "etcd-backupctl list store";
+    assert!(!home.run(list).contains("key"));
+    let listed = home.run(&format!("sed -i 's/age1[a-z0-9]*/age1new/' store/*/*/full/*-4.json && {list}"));
+    for words in ["encrypted  key 1\n", "encrypted  key 2\n", "key 2 is age1new\n"] {
+        assert!(listed.contains(words), "{listed}");
+    }
+    let listed: Value = home.run(&format!("{list} --json")).parse().unwrap();
+    assert_eq!(listed["sources"][0]["timelines"][0]["backups"][1]["recipients"], json!(["age1new"]));
+    let listed = home.run(&format!("truncate -s 9 store/*/*/full/*-4.json && {list}"));
+    assert!(
+        listed.contains("MANIFEST UNREADABLE") && listed.contains("doubtful   revisions 4 to 7"),
+        "{listed}"
+    );
+}

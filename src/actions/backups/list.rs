@@ -6,6 +6,7 @@ use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::restore::request::{self, Whose};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::world::Host;
+use futures_util::TryFutureExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::Opened;
@@ -45,7 +46,7 @@ async fn describe(opened: &Opened<'_>, named: &str) -> Result<Vec<String>> {
     let Opened { settings, store } = opened;
     let whose = if named.is_empty() { Whose::Own(&settings.source) } else { Whose::Named(named) };
     let first = request::find(store, whose, None, Depth::All).await?;
-    let mut lines = Inventory::of(store, first).await.lines(Some(&settings.source));
+    let mut lines = Inventory::of(store, first).await?.lines(Some(&settings.source));
     if !named.is_empty() {
         return Ok(lines);
     }
@@ -56,8 +57,11 @@ async fn describe(opened: &Opened<'_>, named: &str) -> Result<Vec<String>> {
     });
     for name in names.iter().filter(|name| **name != settings.source) {
         if lines.len() <= LINES_MAX {
-            match listing::source(store, name, Depth::All).await {
-                Ok(source) => lines.extend(Inventory::of(store, source).await.lines(None)),
+            match listing::source(store, name, Depth::All)
+                .and_then(|source| Inventory::of(store, source))
+                .await
+            {
+                Ok(inventory) => lines.extend(inventory.lines(None)),
                 Err(error) => lines.push(format!("{name} is not shown: {error:#}")),
             }
         }

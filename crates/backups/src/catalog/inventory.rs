@@ -1,21 +1,21 @@
 //! All that a store holds, as lines or as JSON. It is made of names and manifests, so it needs no key.
 
+use anyhow::Result;
 use etcd_charm_ports::etcd::Version;
 use serde_json::{Value, json};
 
 use super::history::{self, History};
+use super::keys::Legend;
 use super::overview::{self, Range};
-use super::{Source, listing};
+use super::{Manifests, Source, listing};
 use crate::format::names::{Drill, Full, TimelineId};
 use crate::store::Store;
-
-/// For how many of a source's newest histories a manifest is read, to show etcd's version.
-const VERSIONS_MAX: usize = 20;
 
 /// What one application has in a store.
 pub struct Inventory {
     /// The source, without its change log.
     source: Source,
+    manifests: Manifests,
     /// The histories that have a full backup, oldest first.
     histories: Vec<Summary>,
     last_drill: Option<Drill>,
@@ -32,7 +32,8 @@ struct Summary {
 
 impl Inventory {
     /// Sums up a source that is listed completely.
-    pub async fn of(store: &Store, mut source: Source) -> Inventory {
+    pub async fn of(store: &Store, mut source: Source) -> Result<Inventory> {
+        let manifests = listing::manifests(store, &source).await?;
         let mut all = history::all(&source);
         all.retain(|history| !history.fulls.is_empty());
         let mut histories = Vec::new();
@@ -42,40 +43,52 @@ impl Inventory {
             histories.push(Summary {
                 id: history.id(),
                 parent: history.root().origin.and_then(|origin| origin.parent),
-                version: if place < VERSIONS_MAX { version(store, history).await } else { None },
+                version: version(history, &manifests),
                 fulls,
-                ranges: overview::ranges(history, &all),
+                ranges: overview::ranges(history, &all, &manifests),
             });
         }
         let last_drill = all.first().and_then(|newest| newest.drills().pop());
         for timeline in &mut source.timelines {
             timeline.segments = Vec::new();
         }
-        Inventory { source, histories, last_drill }
+        Ok(Inventory { source, manifests, histories, last_drill })
     }
 
     pub fn is_empty(&self) -> bool {
         self.histories.is_empty()
     }
 
-    /// Each history with its full backups and ranges, and then the last drill. `own` is the source that asks.
+    /// Each history with its full backups and ranges, then the keys and the last drill. `own` is the source that asks.
     pub fn lines(&self, own: Option<&str>) -> Vec<String> {
         let Some(newest) = self.histories.last() else { return Vec::new() };
         let name = self.source.name.as_str();
         let mut lines =
             vec![format!("source {name}{}", if own == Some(name) { " (this application)" } else { "" })];
+        let legend = Legend::of(&self.manifests);
         for history in &self.histories {
             let mut head = format!("  timeline {}", history.id);
             head.extend(history.parent.map(|parent| format!("  after {parent}")));
             head.extend(history.version.as_ref().map(|version| format!("  etcd {version}")));
             lines.push(if history.id == newest.id { head + "  (the newest)" } else { head });
-            lines.extend(history.fulls.iter().map(|full| overview::backup(&self.source, full)));
+            lines.extend(history.fulls.iter().map(|full| self.backup_line(full, &legend)));
             lines.extend(history.ranges.iter().map(ToString::to_string));
         }
+        lines.extend(legend.lines());
         lines.push(self.last_drill.map_or("  no drill".to_owned(), |drill| {
             format!("  last drill {} at {}, from {}", drill.outcome(), drill.at, drill.backup)
         }));
         lines
+    }
+
+    fn backup_line(&self, full: &Full, legend: &Legend<'_>) -> String {
+        let mut line = overview::backup(&self.source, full);
+        match self.manifests.get(full) {
+            Some(manifest) => line.extend(legend.label(manifest).map(|label| format!("  {label}"))),
+            None if full.is_whole() => line += "  MANIFEST UNREADABLE",
+            None => {}
+        }
+        line
     }
 
     pub fn to_json(&self) -> Value {
@@ -103,6 +116,7 @@ impl Inventory {
             "time": full.id.at.to_string(),
             "size-bytes": full.bytes,
             "encrypted": full.is_encrypted,
+            "recipients": self.manifests.get(full).map(|manifest| &manifest.recipients),
             "whole": full.is_whole(),
             "drill-failed": self.source.failed_drill(full).is_some(),
         })
@@ -117,8 +131,6 @@ fn range_json(range: &Range) -> Value {
     })
 }
 
-async fn version(store: &Store, history: &History<'_>) -> Option<Version> {
-    let last = history.whole_fulls().next_back()?;
-    let manifest = listing::manifest(store, &history.source.name, last).await.ok()?.ok()?;
-    manifest.etcd_version.parse().ok()
+fn version(history: &History<'_>, manifests: &Manifests) -> Option<Version> {
+    manifests.get(history.whole_fulls().next_back()?)?.etcd_version.parse().ok()
 }

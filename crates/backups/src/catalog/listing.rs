@@ -7,19 +7,20 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use etcd_charm_ports::json;
 use futures_util::future::try_join_all;
+use futures_util::stream::{self, StreamExt as _};
 
 pub use super::depth::Depth;
 use super::folders::{Folders, LogObject};
 use super::folding::Cuts;
-use super::{FORMAT, Manifest, Source, Timeline, history, mark_damaged};
+use super::{FORMAT, Manifest, Manifests, Source, Timeline, history, mark_damaged};
 use crate::format::names::{self, Full, TimelineId};
-use crate::store::Store;
+use crate::store::{Missing, Store, is_refusal};
 
 /// The most bytes that are read of a manifest; enough for the most recipients that the option accepts.
 const MANIFEST_MAX: u64 = 64 << 10;
 /// A working change log has every revision within this time.
 const CATCHING_UP: Duration = Duration::from_secs(20);
-/// How many timelines are listed at a time.
+/// How many timelines are listed, or manifests read, at a time.
 const AT_ONCE: usize = 8;
 /// After how many requests the segments of a folded source are merged.
 const PAGES_PER_FOLD: usize = 8;
@@ -221,6 +222,24 @@ impl<F: Folders> Log<'_, F> {
             cuts.fold(timeline);
         }
     }
+}
+
+/// Reads the manifests of all whole full backups, except those that are damaged or that the store withholds, as an
+/// archive does.
+pub async fn manifests(store: &Store, source: &Source) -> Result<Manifests> {
+    let total = source.fulls().count() as u64;
+    let read = async |full: &Full| (*full, manifest(store, &source.name, full).await);
+    let mut reads = stream::iter(source.fulls()).map(read).buffered(AT_ONCE);
+    let mut manifests = Manifests::new();
+    while let Some((full, read)) = reads.next().await {
+        match read {
+            Ok(parsed) => manifests.extend(parsed.map(|manifest| (full, manifest))),
+            Err(error) if is_refusal(&error) || error.is::<Missing>() => {}
+            Err(error) => return Err(error),
+        }
+        store.progress().count("reading", manifests.len() as u64, total, "manifests");
+    }
+    Ok(manifests)
 }
 
 /// Reads a full backup's manifest. The outer error says that it cannot be fetched from the store, the inner one that

@@ -4,8 +4,8 @@ use std::fmt;
 
 use etcd_charm_ports::host::disk::human;
 
-use super::Source;
 use super::history::{History, Span};
+use super::{Manifests, Source};
 use crate::format::names::{Full, Point};
 
 /// What a restore makes of some revisions.
@@ -13,7 +13,8 @@ use crate::format::names::{Full, Point};
 #[strum(serialize_all = "lowercase")]
 pub enum Kind {
     Restorable,
-    /// The store has the revisions, but they are rebuilt from a backup that has failed its drill.
+    /// The store has the revisions, but they are rebuilt from a backup that has failed its drill or whose manifest is
+    /// unreadable.
     Doubtful,
     Hole,
     /// Retention has deleted the change log with the revisions.
@@ -68,7 +69,7 @@ pub fn backup(source: &Source, full: &Full) -> String {
 }
 
 /// The ranges that can be restored, and the holes before, between and after them. `all` has the source's histories.
-pub fn ranges(history: &History<'_>, all: &[History<'_>]) -> Vec<Range> {
+pub fn ranges(history: &History<'_>, all: &[History<'_>], manifests: &Manifests) -> Vec<Range> {
     let mut ranges = Vec::new();
     let mut end = end_before(history, all);
     let unbroken_until = history.unbroken_until().unwrap_or(i64::MAX);
@@ -81,7 +82,7 @@ pub fn ranges(history: &History<'_>, all: &[History<'_>]) -> Vec<Range> {
                 if is_marked && unbroken_until >= span.from.revision { Kind::Expired } else { Kind::Hole };
             ranges.push(Range { kind, ..Range::hole(end, before(span.from)) });
         }
-        ranges.extend(split_by_drills(history, span));
+        ranges.extend(split_by_backups(history, span, manifests));
         end = Some(span.to);
     }
     let logged = history.timeline.segments.iter().map(|segment| segment.last).max();
@@ -109,13 +110,13 @@ fn end_before(history: &History<'_>, all: &[History<'_>]) -> Option<Point> {
     (end.revision < first).then_some(end)
 }
 
-/// A restore starts from the last full backup that is not after its revision, so that backup's drill decides.
-fn split_by_drills(history: &History<'_>, span: Span) -> Vec<Range> {
+/// A restore starts from the last full backup that is not after its revision, so that backup decides.
+fn split_by_backups(history: &History<'_>, span: Span, manifests: &Manifests) -> Vec<Range> {
     let mut ranges: Vec<Range> = Vec::new();
     let revisions = span.from.revision..=span.to.revision;
     for full in history.whole_fulls().filter(|full| revisions.contains(&full.id.revision)) {
-        let kind =
-            if history.source.failed_drill(full).is_some() { Kind::Doubtful } else { Kind::Restorable };
+        let is_doubtful = history.source.failed_drill(full).is_some() || !manifests.contains_key(full);
+        let kind = if is_doubtful { Kind::Doubtful } else { Kind::Restorable };
         match ranges.last_mut() {
             Some(last) if last.kind == kind => continue,
             Some(last) => last.to = before(full.id),
@@ -135,14 +136,14 @@ fn before(point: Point) -> Point {
 mod tests {
     use super::*;
     use crate::catalog::history;
-    use crate::catalog::tests::{continuing, id, point, source, timeline};
+    use crate::catalog::tests::{continuing, id, manifests, point, source, timeline};
     use crate::format::names::{Drill, Expiry, TimelineId};
     use crate::time::Timestamp;
 
     /// The ranges of the newest history, with short times.
     fn shown(source: &Source) -> Vec<String> {
         let all = history::all(source);
-        let lines = ranges(&all[0], &all).into_iter().map(|range| range.to_string());
+        let lines = ranges(&all[0], &all, &manifests(source)).into_iter().map(|range| range.to_string());
         lines.map(|line| line.replace("1970-01-01T00:", "").replace(".000Z", "")).collect()
     }
 
@@ -188,7 +189,11 @@ mod tests {
         let late = continuing(15, timeline(TimelineId { writer: 2, ..id(2) }, &[], &[(16, 20)]));
         let source = source([timeline(id(1), &[5], &[(6, 15)]), timeline(id(2), &[25], &[]), late]);
         let all = history::all(&source);
-        assert!(ranges(&all[1], &all)[0].to_string().starts_with("    hole       revisions 21 to 24"));
+        assert!(
+            ranges(&all[1], &all, &manifests(&source))[0]
+                .to_string()
+                .starts_with("    hole       revisions 21 to 24")
+        );
     }
 
     #[test]

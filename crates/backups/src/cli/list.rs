@@ -1,6 +1,7 @@
 //! `etcd-backupctl list`.
 
 use anyhow::Result;
+use futures_util::TryFutureExt as _;
 use serde_json::{Value, json};
 
 use super::arguments::List;
@@ -19,12 +20,13 @@ pub(super) async fn run(session: &Session<'_>, given: &List) -> Result<Output> {
     store.progress().say("listing the backup store");
     if given.store.source.is_some() {
         let source = request::find(store, session.whose(), None, Depth::All).await?;
-        all.push(summarize(store, source, &mut output).await);
+        all.push(summarize(store, source, &mut output).await?);
     } else {
         // A source that cannot be read fails the command, but must not hide the others.
         for name in listing::sources(store).await? {
-            match listing::source(store, &name, Depth::All).await {
-                Ok(source) => all.push(summarize(store, source, &mut output).await),
+            let listed = listing::source(store, &name, Depth::All);
+            match listed.and_then(|source| summarize(store, source, &mut output)).await {
+                Ok(inventory) => all.push(inventory),
                 Err(error) => {
                     let earlier = output.failure.replace(error.context(format!("{name} is not shown")));
                     output.warnings.extend(earlier.as_ref().map(failure::in_words));
@@ -46,7 +48,7 @@ pub(super) async fn run(session: &Session<'_>, given: &List) -> Result<Output> {
 }
 
 /// An inventory omits timelines without a full backup, so this warns if the newest log is in one.
-async fn summarize(store: &Store, source: Source, output: &mut Output) -> Inventory {
+async fn summarize(store: &Store, source: Source, output: &mut Output) -> Result<Inventory> {
     output.warnings.extend(flaws::unreachable_log(&source).map(|log| log.to_string()));
     Inventory::of(store, source).await
 }

@@ -11,7 +11,7 @@ use crate::catalog::listing::{self, Depth};
 use crate::catalog::retention::Expired;
 use crate::catalog::{Manifests, Source};
 use crate::format::names::Expiry;
-use crate::store::{Missing, Store, Writer, is_refusal};
+use crate::store::{Writer, is_refusal};
 
 pub(super) async fn run(shared: &Shared, lister: &Lister<'_>) {
     loop {
@@ -26,7 +26,7 @@ async fn prune(shared: &Shared, lister: &Lister<'_>) -> Result<()> {
     let source = lister.audit(Depth::All).await?;
     let store = &*shared.store()?;
     let has_tiers = shared.settings.tiers != Tiers::NONE;
-    let manifests = if has_tiers { manifests(store, &source).await? } else { Manifests::new() };
+    let manifests = if has_tiers { listing::manifests(store, &source).await? } else { Manifests::new() };
     let Some(pruning) = shared.coordinator().pruning(&source, &manifests) else { return Ok(()) };
     let writer = store.writer(&shared.settings);
     let folder = OwnFolder { writer, source: &source };
@@ -39,19 +39,6 @@ async fn prune(shared: &Shared, lister: &Lister<'_>) -> Result<()> {
         lister.audit(Depth::LATEST).await?;
     }
     deleted.and(swept)
-}
-
-/// One manifest that the store withholds, as an archive does, must not stop all pruning.
-async fn manifests(store: &Store, source: &Source) -> Result<Manifests> {
-    let mut manifests = Manifests::new();
-    for full in source.fulls() {
-        match listing::manifest(store, &source.name, full).await {
-            Ok(read) => manifests.extend(read.map(|manifest| (*full, manifest))),
-            Err(error) if is_refusal(&error) || error.is::<Missing>() => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(manifests)
 }
 
 /// Nothing outside this application's folder is ever deleted.

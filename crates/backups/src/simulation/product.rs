@@ -10,6 +10,7 @@ use super::shelf::{Restored, Shelf, Wish};
 use super::stage::{MINUTE, Stage};
 use crate::catalog::history::{self, History};
 use crate::catalog::overview::{self, Kind, Range};
+use crate::catalog::tests::manifests;
 use crate::restore::plan;
 use crate::restore::refusal::Unavailable;
 
@@ -44,9 +45,10 @@ pub fn list(stage: &Stage, shelf: &Shelf) -> Listed {
     let source = shelf.list();
     let histories = history::all(&source);
     let others = if stage.has(Defect::ListIgnoresOtherTimelines) { &[] } else { &histories[..] };
+    let manifests = manifests(&source);
     let mut listed = Listed::default();
     for history in &histories {
-        for range in overview::ranges(history, others) {
+        for range in overview::ranges(history, others, &manifests) {
             listed.mentioned.push(range.from.revision..=range.to.revision);
             if !matches!(range.kind, Kind::Hole | Kind::Expired)
                 || stage.has(Defect::ListCallsHolesRestorable)

@@ -26,6 +26,8 @@ pub struct Measured {
     pub is_store_shared: Reading<bool>,
     /// This application's full backups and segments in the backup store.
     pub stored: Reading<Stored>,
+    /// The keys that retained backups need, and that `backup_identity` lacks.
+    pub missing_keys: Reading<Vec<MissingKey>>,
     /// Whether Kubernetes uses and compacts the database.
     pub kubernetes: Reading<Kubernetes>,
     /// Whether all voters have the same data.
@@ -50,6 +52,15 @@ pub struct Stored {
     pub encrypted: usize,
     /// Those that anybody with access to the store can read.
     pub plain: usize,
+}
+
+/// Full backups that this unit cannot decrypt.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MissingKey {
+    /// The public keys to which they are encrypted. The private key for any one of these is enough.
+    pub recipients: Vec<String>,
+    /// The number of those backups.
+    pub backups: usize,
 }
 
 /// Why a topic is not ok, and what to do. Displayed as one line.
@@ -134,6 +145,7 @@ pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
         check("backups-encrypted", backups::encrypted(w, measured)),
         check("backups-off-the-machines", backups::off_the_machines(w, measured)),
         check("backups-taken", backups::taken(w)),
+        check("backups-keys", backups::keys(w, measured)),
         check("monitoring", exposure::monitoring(w)),
         check("client-port", exposure::client_port(w)),
         check("compaction", database::compaction(w, measured)),

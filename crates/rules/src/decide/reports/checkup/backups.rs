@@ -1,8 +1,9 @@
 //! The checks of the backups.
 
+use etcd_charm_ports::plural::counted;
 use etcd_charm_ports::times::DAY_S;
 
-use super::{Finding, Measured, Stored};
+use super::{Finding, Measured, MissingKey, Stored};
 use crate::decide::backups;
 use crate::world::backups::{Location, Settings};
 use crate::world::{Reading, World};
@@ -79,6 +80,29 @@ pub(super) fn taken(w: &World) -> Option<Finding> {
         |it| it.to_string(),
     );
     (!service.is_well(w.now_s)).then(|| Finding::new(trouble).run(w, "health"))
+}
+
+pub(super) fn keys(w: &World, measured: &Measured) -> Option<Finding> {
+    if settings(w)?.keys.is_none() {
+        // An operator who leaves the option empty keeps the private keys off the units on purpose.
+        let is_set = w.options.as_ref().is_ok_and(|options| options.backups.identity.is_some());
+        return is_set.then(|| Finding::new("the backup service has no private key").see_status(w));
+    }
+    let problem = match &measured.missing_keys {
+        Reading::Known(missing) if missing.is_empty() => return None,
+        Reading::Known(missing) => format!(
+            "backup_identity lacks the private key for {}; add each missing key to its secret or file, and \
+             keep the key until those backups have expired",
+            missing.iter().map(describe_key).collect::<Vec<_>>().join(", and for ")
+        ),
+        Reading::Unknown(why) => format!("unknown: {why}"),
+    };
+    Some(Finding::new(problem).run(w, "list-backups"))
+}
+
+fn describe_key(key: &MissingKey) -> String {
+    let backups = counted(key.backups, "full backup", "full backups");
+    format!("{} (needed for {backups})", key.recipients.join(" or ").escape_debug())
 }
 
 pub(super) fn drilled(w: &World) -> Option<Finding> {

@@ -10,7 +10,7 @@ use crate::decide::rig::worlds::{consumer, converge_files, free, member, settled
 use crate::options::Options;
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::step::Step;
-use crate::world::backups::{BackupReport, BackupService, Figures};
+use crate::world::backups::{BackupReport, BackupService, Figures, PrivateKeys};
 use crate::world::{ConfigFile, Health, Membership, MonitorService, RestartDue};
 
 struct Scene {
@@ -33,6 +33,7 @@ impl Scene {
             sync: Reading::Known(Duration::from_millis(10)),
             is_store_shared: Reading::Known(true),
             stored: Reading::Known(Stored { encrypted: 3, plain: 0 }),
+            missing_keys: Reading::Known(Vec::new()),
             kubernetes: Reading::Known(Kubernetes::Compacting),
             data: Verdict::Same,
         };
@@ -129,6 +130,21 @@ fn unknown_is_never_ok() {
     assert_eq!(not_ok(|it| it.w.now_s += 3600), ["backups-taken", "backups-drilled"]);
     let no_quorum = Membership::Unconfirmed { cause: "timed out".into(), last_known: three() };
     assert_eq!(not_ok(|it| it.w.etcd.membership = no_quorum), ["links", "voters", "zones", "room", "etcd"]);
+}
+
+#[test]
+fn a_missing_private_key_is_named_unless_the_units_are_meant_to_have_none() {
+    let mut scene = Scene::ready_for_production();
+    let missing = MissingKey { recipients: vec!["age1old".into()], backups: 2 };
+    scene.measured.missing_keys = Reading::Known(vec![missing]);
+    assert_eq!(scene.told("backups-keys"), "ok");
+    let settings = scene.w.host.daemons.backups.as_mut().unwrap().settings.as_mut().unwrap();
+    settings.keys = Some(PrivateKeys::File("/root/key".into()));
+    assert!(scene.told("backups-keys").contains("key for age1old (needed for 2 full backups)"));
+    scene.measured.missing_keys = unknown();
+    assert!(scene.told("backups-keys").starts_with("unknown"));
+    scene.measured.missing_keys = Reading::Known(Vec::new());
+    assert_eq!(scene.told("backups-keys"), "ok");
 }
 
 #[test]
