@@ -158,6 +158,8 @@ fn get_reads_each_kind_of_target_and_says_why_it_cannot() {
     assert_eq!(mode("--time 2026-12-30T00:36:23Z"), mode("--revision 2"));
     assert_eq!(mode("2>&1 >/dev/null"), "as of revision 7, 2026-12-30T00:36:50.912Z\n");
     assert_eq!(mode(""), mode("--revision 7"));
+    assert_eq!(mode("--time '1s ago'"), mode("--revision 7"));
+    assert!(mode("--time '1s ago' 2>&1").contains("warning: this is the latest state in the backup store"));
     assert_eq!(home.results(), [""; 0]);
 
     home.fails(
@@ -370,4 +372,18 @@ fn a_listing_names_several_keys_and_does_not_vouch_for_an_unreadable_manifest() 
         listed.contains("MANIFEST UNREADABLE") && listed.contains("doubtful   revisions 4 to 7"),
         "{listed}"
     );
+}
+
+#[test]
+fn the_history_of_a_key_leads_to_its_earlier_value_with_several_identities() {
+    let home = Home::new();
+    fs::write(home.0.path().join("other"), age::x25519::Identity::generate().to_string().expose_secret())
+        .unwrap();
+    let changes = "etcd-backupctl list-changes store --since 2026-12-30T00:00:00Z --key /shop/mode";
+    for identities in ["-i key -i other", "-i other -i key"] {
+        let listed = home.run(&format!("{changes} {identities}"));
+        let get = listed.lines().find_map(|line| line.strip_prefix("To print only the earlier value: "));
+        assert_eq!(home.run(get.unwrap()), home.run(&format!("{GET} /shop/mode --revision 6")));
+    }
+    home.fails(&format!("{VERIFY} -i absent"), 2, "--identity: cannot read absent");
 }

@@ -94,9 +94,9 @@ pub(super) struct StoreOptions {
     /// The application's folder in the backup store; needed if the store has several
     #[arg(long, value_name = "NAME")]
     pub source: Option<String>,
-    /// A file with one or more age private keys, to decrypt encrypted backups
+    /// A file with one or more age private keys, to decrypt encrypted backups. Can be repeated
     #[arg(short, long, value_name = "FILE")]
-    pub identity: Option<String>,
+    pub identity: Vec<String>,
 }
 
 #[derive(Args)]

@@ -26,6 +26,15 @@ pub(super) async fn run(session: &Session<'_>, given: &ListChanges) -> Result<Ou
     let scratch = Scratch::temporary()?;
     let commands = Commands { session, histories: history::all(&source) };
     let mut listing = list_changes::run(session.reader(&scratch), &source, None, &query, &commands).await?;
+    if let Some(revision) = listing.revision_before
+        && let Some(key) = &given.key
+    {
+        let get =
+            session.command("get", &source.name, Target { until: Until::Revision(revision), backup: None });
+        listing
+            .lines
+            .push(format!("To print only the earlier value: {get} --key={}", shlex::try_quote(key)?));
+    }
     listing.lines.extend(listing.next.map(|command| format!("next: {command}")));
     // The cluster of this store may have been gone for longer than the usual period.
     let last = source.timelines.iter().flat_map(Timeline::points).map(|point| point.at).max();

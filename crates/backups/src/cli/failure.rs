@@ -98,7 +98,7 @@ fn cause_in_words(cause: &(dyn std::error::Error + 'static)) -> String {
 
 fn next_step(cause: &(dyn std::error::Error + 'static)) -> &'static str {
     if cause.is::<OtherKey>() {
-        "; add that key to the file given in --identity"
+        "; add that key with another --identity"
     } else if cause.is::<Missing>() {
         "; if a running cluster has just deleted it, retry"
     } else if cause.is::<NoLog>() {

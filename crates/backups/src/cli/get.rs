@@ -11,9 +11,12 @@ use super::arguments::Get;
 use super::failure::{Failure, usage, with_advice};
 use super::session::{Scratch, Session};
 use super::{Output, notify};
+use crate::catalog::Source;
 use crate::front::Front;
 use crate::restore::log_reader::Reader;
 use crate::restore::plan::Plan;
+use crate::restore::refusal::{Unavailable, Warning};
+use crate::restore::target::{Choice, Target, Until};
 use crate::restore::{rebuild, records, request};
 use crate::snapshot::restoring::archive::DATABASE;
 use crate::time::Timestamp;
@@ -31,7 +34,7 @@ pub(super) async fn run(session: &Session<'_>, given: &Get) -> Result<Output> {
     let scratch = Scratch::temporary()?;
     let reader = session.reader(&scratch);
     let source = request::find(reader.store, session.whose(), target.backup, target.depth()).await?;
-    let choice = request::plan(reader, &source, target, None).await.map_err(with_advice)?;
+    let choice = choose(reader, &source, target).await.map_err(with_advice)?;
 
     let mut output = Output::default();
     output.warnings.extend(choice.warning(Front::CommandLine));
@@ -47,6 +50,23 @@ pub(super) async fn run(session: &Session<'_>, given: &Get) -> Result<Output> {
         Some(value) => output.bytes = value,
     }
     Ok(output)
+}
+
+/// Plans like a restore, but answers a time after the last write with the latest state and a warning. On an idle
+/// cluster, every recent time is after the last write.
+async fn choose(reader: Reader<'_>, source: &Source, target: Target) -> Result<Choice> {
+    let error = match request::plan(reader, source, target, None).await {
+        Ok(choice) => return Ok(choice),
+        Err(error) => error,
+    };
+    let Some(&Unavailable::TimeAfterLog { at, last }) = error.downcast_ref() else { return Err(error) };
+    let mut latest = request::plan(reader, source, Target { until: Until::End, ..target }, None).await?;
+    // The time may be between the end of one history and the beginning of the next.
+    if latest.plan.revision != last.revision || latest.plan.full.id.at > at {
+        return Err(error);
+    }
+    latest.warnings.push(Warning::MayLackWrites);
+    Ok(latest)
 }
 
 /// The key's value at the plan's revision; `None` if the key did not exist.

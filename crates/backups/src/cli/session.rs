@@ -37,8 +37,8 @@ impl Session<'_> {
     pub fn open(given: &StoreOptions) -> Result<Session<'_>> {
         let environment = location::environment();
         let location = location::parse(&given.address, &environment)?;
-        let keys = given.identity.as_deref().map(read_keys).transpose();
-        let keys = keys.map_err(|error| usage(format!("--identity: {error:#}")))?.unwrap_or_default();
+        let keys: Result<Keys> = given.identity.iter().map(|path| read_keys(path)).collect();
+        let keys = keys.map_err(|error| usage(format!("--identity: {error:#}")))?;
         let proxies = proxies::read(|name| environment.get(name).cloned());
         let retries = Retries::for_command(Front::CommandLine, |notice| warn(&notice));
         Ok(Session { store: Store::with_retries(&location, &proxies, retries)?, keys, given })
@@ -59,10 +59,15 @@ impl Session<'_> {
 
     /// The command that restores this target.
     pub fn restore_command(&self, source: &str, target: Target, output: &str) -> String {
+        format!("{} --output {}", self.command("restore", source, target), quoted(output))
+    }
+
+    /// A command that reads this target with the same store and keys.
+    pub fn command(&self, verb: &str, source: &str, target: Target) -> String {
         let mut command =
-            format!("{NAME} restore {} --source {}", quoted(&self.given.address), quoted(source));
-        command.extend(self.given.identity.as_ref().map(|file| format!(" --identity {}", quoted(file))));
-        format!("{command}{} --output {}", target.in_words(Front::CommandLine), quoted(output))
+            format!("{NAME} {verb} {} --source {}", quoted(&self.given.address), quoted(source));
+        command.extend(self.given.identity.iter().map(|file| format!(" --identity {}", quoted(file))));
+        command + &target.in_words(Front::CommandLine)
     }
 }
 

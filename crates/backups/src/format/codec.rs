@@ -73,6 +73,12 @@ fn why_no_key(text: &str) -> &'static str {
     }
 }
 
+impl FromIterator<Keys> for Keys {
+    fn from_iter<I: IntoIterator<Item = Keys>>(all: I) -> Keys {
+        Keys(all.into_iter().flat_map(|keys| keys.0).collect())
+    }
+}
+
 impl Keys {
     /// Reads the private keys from a secret's text or a file, whatever stands around them. Fails if what is given has
     /// no valid key.
