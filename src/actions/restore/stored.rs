@@ -178,6 +178,7 @@ impl StoredState {
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
         let target = self.target()?;
         let (source, living) = self.source(&opened, world, target.depth()).await?;
+        request::suggest_other_sources(&opened.store, self.whose(&opened), &source).await?;
         let choice = request::plan(rebuild.reader(), &source, target, living).await?;
         rebuild.write(&choice.plan, choice.plan.revision, selection).await?;
         Ok(Provenance { source, living, warning: choice.warning(Front::Charm), plan: choice.plan })

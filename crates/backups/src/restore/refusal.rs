@@ -33,6 +33,8 @@ pub enum BadRequest {
         own: String,
         others: Vec<String>,
     },
+    /// This application has no backups, but the store has these other sources.
+    OnlyOtherSources(Vec<String>),
     NoKeyForLog,
     NoKeyForBackup {
         object: String,
@@ -101,6 +103,11 @@ impl BadRequest {
                  with {} ({}), or confirm the empty backup with {source}{own}",
                 source.trim_end(),
                 if others.is_empty() { format!("see {list}") } else { others.join(", ") }
+            ),
+            Self::OnlyOtherSources(others) => format!(
+                "this application has no backups: choose another application's backups with {} ({})",
+                source.trim_end(),
+                others.join(", ")
             ),
             Self::NoKeyForLog => {
                 format!(

@@ -109,6 +109,18 @@ pub async fn plan(
     Ok(target::choose(&histories, target, living, &read)?)
 }
 
+/// Fails with the names of the other sources if this application has no backups, as with read-only credentials.
+pub async fn suggest_other_sources(store: &Store, whose: Whose<'_>, source: &Source) -> Result<()> {
+    let Whose::Own(own) = whose else { return Ok(()) };
+    if source.timelines.iter().any(|timeline| !timeline.fulls.is_empty()) {
+        return Ok(());
+    }
+    let mut others = listing::sources(store).await?;
+    others.retain(|name| name != own);
+    ensure!(others.is_empty(), BadRequest::OnlyOtherSources(others));
+    Ok(())
+}
+
 /// Fails if the database in the scratch directory has no keys, and the operator may have meant another source. After a
 /// disaster the new application soon has backups of its own, which are the latest.
 pub async fn refuse_empty(reader: Reader<'_>, whose: Whose<'_>, target: Target) -> Result<()> {
