@@ -42,12 +42,22 @@ pub struct Manifest {
     pub recipients: Vec<String>,
     /// The state of etcd's users and roles in the snapshot; earlier charms did not record it.
     pub users: Option<UsersVersion>,
+    /// The result of [`Manifest::checksum`] when the manifest was written; earlier charms did not record it.
+    pub manifest_crc32c: Option<u32>,
 }
 
 /// The manifests of those full backups of which they could be read.
 pub type Manifests = BTreeMap<Full, Manifest>;
 
 impl Manifest {
+    /// The checksum of the fields that a restore depends on. Without the private key, nothing else shows their damage.
+    pub fn checksum(&self) -> u32 {
+        let Manifest { format, bytes, sha256, etcd_version, recipients, .. } = self;
+        crc32c::crc32c(
+            format!("{format} {bytes} {sha256} {etcd_version} {}", recipients.join(" ")).as_bytes(),
+        )
+    }
+
     pub fn minor(&self) -> Option<Minor> {
         self.etcd_version.parse().ok().map(|version: Version| version.minor_version())
     }

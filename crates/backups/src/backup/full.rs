@@ -84,7 +84,7 @@ impl Taker<'_> {
             read == sent,
             "{name} was read back from the backup store and differs from what was uploaded"
         );
-        let manifest = Manifest {
+        let mut manifest = Manifest {
             format: FORMAT,
             bytes: snapshot.bytes,
             sha256: snapshot.sha256,
@@ -92,7 +92,9 @@ impl Taker<'_> {
             etcd_version: snapshot.version.to_string(),
             recipients: settings.recipients.clone(),
             users: Some(users),
+            manifest_crc32c: None,
         };
+        manifest.manifest_crc32c = Some(manifest.checksum());
         store
             .writer(settings)
             .put(&format!("{}/{}", settings.source, full.manifest()), serde_json::to_vec_pretty(&manifest)?)

@@ -44,6 +44,7 @@ pub fn manifest() -> Manifest {
         bytes: 1,
         sha256: String::new(),
         crc32c: None,
+        manifest_crc32c: None,
         users: Some(Default::default()),
         etcd_version: "3.5.1".into(),
         recipients: vec![],
