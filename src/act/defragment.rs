@@ -23,22 +23,39 @@ use crate::servers::ClusterLock;
 /// Time for a member to catch up with the writes that it missed.
 const CATCH_UP: Duration = Duration::from_secs(60);
 pub(crate) const LOOK_FIRST: &str = "run the health action, and retry once all members are healthy";
-/// Has the time at which the raft leader last replaced this member's defragmented database with its own.
-const BACKOFF_FILE: &str = "/run/etcd-charm.defrag-backoff";
-/// As long as a window lasts, because each futile attempt costs a restart and a transfer of the whole database.
-const BACKOFF_S: u64 = 3600;
-const TOO_MANY_WRITES: &str = "the member missed too many writes, and received the raft leader's fragmented database; it \
-    is not stopped again for an hour; choose a quieter time, or raise snapshot-catchup-entries in etcd_settings \
-    (snapshot_count before etcd 3.6)";
+const INTERRUPTED: &str = "the attempt was interrupted";
+const TOO_MANY_WRITES: &str = "the member missed too many writes, and received the raft leader's fragmented database; \
+    choose a quieter time, or run the defrag action, which delays clients";
+
+/// Defragments this unit's member, and records the outcome.
+pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Tools) -> Result<(), StepError> {
+    let mut attempt = world.host.member.defragmentation.clone();
+    let outcome = under_locks(mode, world, async |status| {
+        confirm_members(world).await?;
+        let progress = Reason::in_progress(Step::Defragment(mode).to_string());
+        tools.status_set(&progress.status()).await.context("cannot set the status")?;
+        attempt.started_s = Some(clock::now_s());
+        attempt.save_with(Some(INTERRUPTED.to_owned()))?;
+        shrink(mode, world, status).await
+    })
+    .await;
+    if !matches!(outcome, Err(StepError::Retry(_)))
+        && let Err(error) = attempt.save_with(outcome.as_ref().err().map(ToString::to_string))
+    {
+        tracing::warn!(error = %format!("{error:#}"), "could not record the outcome of the defragmentation");
+    }
+    outcome
+}
 
 /// The maintenance lock keeps actions away, the database's lock snapshots, and the restart lock upgrades and other
 /// units. All are held through another member, which keeps serving.
-pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Tools) -> Result<(), StepError> {
+async fn under_locks(
+    mode: Defragmentation,
+    world: &World,
+    work: impl AsyncFnOnce(&MemberStatus) -> Result<(), StepError>,
+) -> Result<(), StepError> {
     let status = world.own_voter().context("this unit's member is not responding")?;
     let data = Path::new(&world.host.disk.place.data);
-    if mode == Defragmentation::Offline && is_backing_off(world.now_s)? {
-        return Err(StepError::Failed(TOO_MANY_WRITES.to_owned()));
-    }
     offline_defrag::remove_leftovers(data)?;
     if let Some(why) = why_no_room_to_defragment(mode, data, status) {
         return Err(StepError::Failed(why));
@@ -52,19 +69,13 @@ pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Too
     let outcome = async {
         let saving = || StepError::Retry("a snapshot of this member is being saved".to_owned());
         let database = client.lock_database(status).await?.ok_or_else(saving)?;
-        let outcome =
-            under_restart_lock(world, async || unless_joined(mode, world, status, tools).await).await;
+        let outcome = under_restart_lock(world, async || work(status).await).await;
         database.release().await;
         outcome
     }
     .await;
     maintenance.release().await;
     outcome
-}
-
-fn is_backing_off(now_s: u64) -> Result<bool> {
-    let since_s = record::text(BACKOFF_FILE)?.and_then(|text| text.trim().parse::<u64>().ok());
-    Ok(since_s.is_some_and(|since_s| now_s.abs_diff(since_s) < BACKOFF_S))
 }
 
 /// A defragmentation copies the open database into a new file at its usual path. It waits for the restart lock only
@@ -101,21 +112,20 @@ pub(super) async fn rewrite_database(world: &World) -> Result<(), StepError> {
 }
 
 /// A member may have been added while this unit waited for the locks.
-async fn unless_joined(
-    mode: Defragmentation,
-    world: &World,
-    status: &MemberStatus,
-    tools: &Tools,
-) -> Result<(), StepError> {
+async fn confirm_members(world: &World) -> Result<(), StepError> {
     let client = own(world).await?;
     client.confirm_quorum().await?;
     if Some(client.members().await?.len()) != world.members().map(<[_]>::len) {
         return Err(StepError::Retry("the members have changed".to_owned()));
     }
-    let progress = Reason::in_progress(Step::Defragment(mode).to_string());
-    tools.status_set(&progress.status()).await.context("cannot set the status")?;
+    Ok(())
+}
+
+async fn shrink(mode: Defragmentation, world: &World, status: &MemberStatus) -> Result<(), StepError> {
     let after = match mode {
-        Defragmentation::Online => defragment(&world.member_name(), &client, status.db_size_bytes).await?,
+        Defragmentation::Online => {
+            defragment(&world.member_name(), &own(world).await?, status.db_size_bytes).await?
+        }
         Defragmentation::Offline => while_stopped(world, status).await?,
     };
     tracing::info!(before_bytes = status.db_size_bytes, after_bytes = after, "defragmented");
@@ -138,7 +148,6 @@ async fn while_stopped(world: &World, before: &MemberStatus) -> Result<i64, Step
     replaced?;
     let after = own(world).await?.status().await?;
     if after.is_fragmented() {
-        record::write_file(BACKOFF_FILE, clock::now_s().to_string(), 0o600)?;
         return Err(StepError::Failed(TOO_MANY_WRITES.to_owned()));
     }
     Ok(after.db_size_bytes)

@@ -149,6 +149,7 @@ fn member(place: &Place) -> Result<OwnMember> {
         old_records: Reading::Unknown("it was not read".to_owned()),
         is_log_blank: false,
         healed: Healed::read()?,
+        defragmentation: private(StateFile::Defragmentation)?.unwrap_or_default(),
         no_space: private(StateFile::NoSpace)?.unwrap_or_default(),
         startup_check: StateFile::StartupCheck.record()?,
         dispensable: StateFile::Dispensable.record()?,

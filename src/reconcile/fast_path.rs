@@ -51,6 +51,7 @@ impl LastCheck {
                 Warning::Filling { .. }
                     | Warning::Fragmented { .. }
                     | Warning::InMaintenance { .. }
+                    | Warning::NotDefragmented { .. }
                     | Warning::Crashing { .. }
                     | Warning::DiskFilling { .. }
                     | Warning::WalFillsDisk { .. }

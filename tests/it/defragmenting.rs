@@ -5,6 +5,7 @@ use crate::snapshots::fill;
 
 pub const RESTART: [&str; 2] = ["restart", "defrag=true"];
 const DATA: &str = "/var/snap/etcd/current";
+const LAST_ATTEMPT: &str = "/var/lib/etcd-charm/defragmentation.json";
 /// More than the size below which `defrag_window` skips a member.
 const UNUSED_MIB: u64 = 110;
 
@@ -29,6 +30,10 @@ pub fn on_schedule(model: &Model, below_mib: u64) {
     wait_until("all files to shrink", || {
         // The command fails if the test kills this hook.
         model.attempt(&["lab", "update-status", "etcd"]);
+        // An attempt that the test has killed would wait for the next window.
+        for unit in &units {
+            model.shell(unit, &format!("! grep -qs interrupted {LAST_ATTEMPT} || rm {LAST_ATTEMPT}"));
+        }
         units.iter().all(|unit| database_mib(model, unit) < below_mib)
     });
     model.settle(units.len());
@@ -104,15 +109,21 @@ mod long {
     }
 
     #[test]
-    fn a_member_that_gets_the_fragmented_file_back_is_not_stopped_again() {
+    fn a_member_that_gets_the_fragmented_file_back_is_reported_and_not_stopped_again() {
         let model = &crate::backups::cluster(crate::NEXT, 3, &["etcd_settings=snapshot-catchup-entries=10"]);
         model.settle(3);
         fragment(model);
         let printed = defragment_with_pause(model, || fill(model, 0..250, "bytes(1)"));
         assert!(printed.contains("missed too many writes"), "{printed}");
         let server = model.server_pid(UNIT);
-        assert!(model.failing_action(UNIT, &RESTART).contains("not stopped again"));
+        // With this schedule, the open window always began an hour ago.
+        model.run(&["config", "etcd", "defrag_window=* * * * *"]);
+        model.settle(3);
+        model.check_all().settle(3);
         assert_eq!(model.server_pid(UNIT), server);
+        assert!(model.shown(UNIT).contains("missed too many writes"));
+        model.run_action(UNIT, &["defrag"]);
+        assert_eq!(model.check(UNIT).shown(UNIT), "active Healthy with 3 known peers");
         assert_eq!(model.etcdctl(UNIT, "get large --prefix --keys-only | grep -c large"), "250\n");
     }
 

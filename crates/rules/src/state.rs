@@ -12,6 +12,7 @@
 #![allow(clippy::disallowed_methods, reason = "records read and write their own files, but never for a rule")]
 
 pub mod config_change;
+pub mod defragmentation;
 mod file;
 pub mod healed;
 pub mod installation;

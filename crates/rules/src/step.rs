@@ -233,6 +233,9 @@ pub enum Step {
     /// Return the unused space in this member's database to the disk.
     #[display("Defragmenting this member's database")]
     Defragment(Defragmentation),
+    /// Forget why the last defragmentation failed, because the file no longer needs one.
+    #[display("Clearing the warning about a failed defragmentation")]
+    ForgetFailedDefragmentation,
     /// Compact the full database to its current revision, once the change log has that revision.
     #[display("Compacting the full database")]
     CompactFullDatabase,

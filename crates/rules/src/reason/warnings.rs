@@ -213,8 +213,8 @@ reasons! {
         short: "not defragmented in defrag_window",
         meaning: "etcd is healthy, but this member's database keeps its unused space. The raft leader is \
             not defragmented either, because it waits for all other members.",
-        remedy: "Fix the cause. The charm retries at every `update-status` within the window. You can also \
-            run the `defrag` action.";
+        remedy: "Fix the cause. The charm stops a member at most once per window. To retry sooner, run \
+            `restart defrag=true` or `defrag`. The warning lasts until the file is no longer fragmented.";
     OtherStarters { names: String = "watchdog.service" }
         Active: "etcd is also started by {names}: systemctl disable --now {names}, or remove etcd from that \
             service",

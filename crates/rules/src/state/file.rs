@@ -39,6 +39,7 @@ fn set_aside_in(home: &Path) -> Result<()> {
         StateFile::ConfigChange,
         StateFile::Paused,
         StateFile::NoSpace,
+        StateFile::Defragmentation,
     ];
     all.into_iter().try_for_each(|file| record::set_aside(&home.join(file.name()).display().to_string()))
 }
@@ -61,6 +62,9 @@ pub enum StateFile {
     /// What this unit's hooks have done about a NOSPACE alarm.
     #[strum(serialize = "nospace.json")]
     NoSpace,
+    /// The last attempt to defragment this unit's member.
+    #[strum(serialize = "defragmentation.json")]
+    Defragmentation,
     /// This unit's member, once it has been removed while the unit is leaving.
     #[strum(serialize = "dispensable.json")]
     Dispensable,

@@ -16,6 +16,7 @@ use crate::relations::authority::{Draft, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::state::config_change::ConfigChange;
+use crate::state::defragmentation::DefragmentationRecord;
 use crate::state::healed::Healed;
 use crate::state::no_space::NoSpaceRecord;
 use crate::state::recovery::Recovery;
@@ -157,6 +158,8 @@ pub struct OwnMember {
     pub healed: Option<Healed>,
     /// What this unit's hooks have done about a NOSPACE alarm.
     pub no_space: NoSpaceRecord,
+    /// The last attempt to defragment this unit's member.
+    pub defragmentation: DefragmentationRecord,
     /// What this unit remembers of etcd's startup check.
     pub startup_check: Option<super::consistency::StartupCheck>,
     /// This unit's member, once it was removed while the unit was leaving.

@@ -1,6 +1,6 @@
 //! When a unit defragments its own member: in the window that `defrag_window` sets, if the member needs it and with the
 //! raft leader last, or for `restart defrag=true`. Only in a healthy cluster of several members, in which nobody joins,
-//! leaves or is upgraded; locks make it one at a time.
+//! leaves or is upgraded; locks make it one at a time. A window takes each member out of service at most once.
 //!
 //! etcd's clients keep sending requests to a member that is busy, but not to one that is stopped. So the member is
 //! stopped whenever the others have a quorum without it.
@@ -13,11 +13,25 @@ use crate::reason::Warning;
 use crate::step::{Defragmentation, Step, StepKind};
 use crate::world::World;
 
+const WINDOW_S: u64 = 3600;
+
 pub(crate) fn next(w: &World) -> Option<Next> {
-    let own = w.own_voter().filter(|own| w.etcd.fragmented.contains(&own.member))?;
+    let own = w.own_voter()?;
+    let last = &w.host.member.defragmentation;
+    if !w.etcd.fragmented.contains(&own.member) {
+        last.failure.as_ref()?;
+        return Next::unless_failed(w, Step::ForgetFailedDefragmentation);
+    }
+    let opened_s = opens_s(w).filter(|opens_s| *opens_s <= w.now_s)?;
+    // A time further in the future comes from a clock that was wrong.
+    let was_tried = last.started_s.is_some_and(|at_s| (opened_s..w.now_s + WINDOW_S).contains(&at_s));
     let is_turn = own.raft_leader != Some(own.member) || w.etcd.fragmented.len() == 1;
-    let is_due = opens_s(w)? <= w.now_s && is_turn && is_calm(w) && !w.attempts.done(StepKind::Defragment);
-    if is_due { Next::unless_failed(w, Step::Defragment(mode(w))) } else { None }
+    if was_tried || !is_turn || !is_calm(w) || w.attempts.done(StepKind::Defragment) {
+        return None;
+    }
+    #[cfg(any(test, feature = "testing"))]
+    crate::decide::rig::check::enforce_first_in_window(w);
+    Next::unless_failed(w, Step::Defragment(mode(w)))
 }
 
 fn mode(w: &World) -> Defragmentation {
@@ -98,10 +112,12 @@ pub fn stopped_unit(w: &World) -> Option<&UnitName> {
     matches!(unhealthy[..], [member] if member.name == unit.member_name()).then_some(unit)
 }
 
-/// Another unit's turn is no trouble.
+/// Another unit's turn is no trouble. This hook's failure comes first, because a full disk may not have recorded it.
 pub(crate) fn note(w: &World) -> Option<Warning> {
-    let why =
-        w.attempts.failed(StepKind::Defragment).filter(|_| !w.attempts.refused(StepKind::Defragment))?;
+    w.options.as_ref().ok()?.defrag_window.as_ref()?;
+    let current =
+        w.attempts.failed(StepKind::Defragment).filter(|_| !w.attempts.refused(StepKind::Defragment));
+    let why = current.or(w.host.member.defragmentation.failure.as_deref())?;
     Some(Warning::NotDefragmented { why: why.to_owned() })
 }
 
@@ -134,6 +150,22 @@ mod tests {
         leader.etcd.fragmented = [MemberId(100)].into();
         assert_eq!(crate::decide::next(&leader), Next::Do(OFFLINE));
         assert_eq!(next(&fragmented(0, &[member(0, false)])), None);
+    }
+
+    #[test]
+    fn a_failed_attempt_waits_for_the_next_window_and_is_reported_until_the_file_shrinks() {
+        let mut w = fragmented(1, &three());
+        w.host.member.defragmentation.started_s = Some(w.now_s - 600);
+        w.host.member.defragmentation.failure = Some("timed out".into());
+        assert_eq!(on_request(&w), Ok(OFFLINE));
+        for _ in 0..24 {
+            assert_eq!(next(&w), None);
+            assert_eq!(note(&w), Some(Warning::NotDefragmented { why: "timed out".into() }));
+            w.now_s += 3600;
+        }
+        assert_eq!(crate::decide::next(&w), Next::Do(OFFLINE));
+        w.etcd.fragmented.clear();
+        assert_eq!(crate::decide::next(&w), Next::Do(Step::ForgetFailedDefragmentation));
     }
 
     #[test]

@@ -57,7 +57,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         }),
         texts!(&w.host.member => OwnMember {
             identity, roster, log_end, is_log_blank, old_records, healed, dispensable, restore, recovery,
-            startup_check, no_space,
+            startup_check, no_space, defragmentation,
         }),
         texts!(&w.host.daemons => Daemons {
             backups, waiting_log_s, monitor,

@@ -61,7 +61,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 41] = [
+pub(super) const TOLD: [Twist; 42] = [
     twist("the other units have rejected a configuration", |w| {
         for peer in w.juju.peers.units.values_mut() {
             peer.record.refused_config = Some(Refusal::new("debug", "it ended"));
@@ -90,6 +90,10 @@ pub(super) const TOLD: [Twist; 41] = [
         let Some(own) = w.own_status().map(|own| own.member) else { return };
         let others = w.last_known().iter().filter(|member| member.id != own && w.is_healthy(member.id));
         w.etcd.links.0 = others.map(|member| (member.id, [own].into())).collect();
+    }),
+    twist("a defragmentation has just failed", |w| {
+        w.host.member.defragmentation.started_s = Some(w.now_s);
+        w.host.member.defragmentation.failure = Some("the tool timed out".into());
     }),
     twist("the database is full of history", |w| {
         fill_database(w, 2048, 2000);

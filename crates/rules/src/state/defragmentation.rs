@@ -1,0 +1,23 @@
+//! The last attempt to defragment this unit's member, in `defrag_window` or for `restart defrag=true`.
+
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+
+use super::StateFile;
+
+/// The record is saved before the member stops serving, so an interrupted attempt counts as a failed one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DefragmentationRecord {
+    /// When a defragmentation last took the member out of service (Unix time, in seconds).
+    pub started_s: Option<u64>,
+    /// Why the last attempt failed, until the file no longer needs a defragmentation.
+    pub failure: Option<String>,
+}
+
+impl DefragmentationRecord {
+    /// Saves the record durably with this outcome.
+    pub fn save_with(&self, failure: Option<String>) -> Result<()> {
+        StateFile::Defragmentation.write_record(&DefragmentationRecord { started_s: self.started_s, failure })
+    }
+}
