@@ -387,3 +387,25 @@ fn the_history_of_a_key_leads_to_its_earlier_value_with_several_identities() {
     }
     home.fails(&format!("{VERIFY} -i absent"), 2, "--identity: cannot read absent");
 }
+
+#[test]
+fn a_copy_is_checked_without_a_key_for_damage_age_and_a_recorded_loss() {
+    let home = Home::new();
+    let keyless = "TMPDIR=/absent etcd-backupctl verify store --checksums-only";
+    let said = home.run(&format!("{keyless} --max-age 100y"));
+    for words in
+        ["2 full backups and 6 objects", "can be decrypted", "not checked: 2 objects that an earlier"]
+    {
+        assert!(said.contains(words), "{said}");
+    }
+    home.fails("etcd-backupctl verify store", 2, "--checksums-only");
+    home.fails(&format!("{keyless} --max-age 8"), 2, "accepted: a duration");
+    home.fails(&format!("{keyless} --max-age 1s"), 3, "data is from 2026-12-30T00:36:50.912Z");
+
+    home.run(&format!("touch store/{SOURCE}/lost && {VERIFY} --backup {FIRST_BACKUP}"));
+    home.fails(VERIFY, 3, "lost all earlier backups");
+    home.fails(keyless, 3, "lost all earlier backups");
+    home.damage("log/0000000000000000003-*");
+    home.damage("full/*-4.db.*");
+    home.fails(keyless, 3, "found 3 problems");
+}

@@ -1,9 +1,11 @@
 //! The commands and their options. The comments here are the text of `--help`.
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Parser};
+use etcd_charm_rules::options::typed;
 
 use crate::restore::refusal::BadRequest;
 use crate::restore::target::{LATEST, Target, Until, backup_id};
@@ -25,7 +27,7 @@ Exit codes:
   0    success
   1    the backup store cannot be read, or the output cannot be written
   2    an argument, environment variable or private key is missing or invalid, or STORE has no backups
-  3    the backups are damaged, or do not contain the requested state or key
+  3    the backups are damaged or too old, or do not contain the requested state or key
   130  interrupted by Ctrl-C; for other signals, 128 plus the signal number";
 
 const LIST: &str = "\
@@ -36,7 +38,7 @@ Examples:
 const VERIFY: &str = "\
 Examples:
   etcd-backupctl verify az://backups --identity backup.key
-  etcd-backupctl verify /srv/backups --backup latest --json";
+  etcd-backupctl verify /srv/copy --checksums-only --max-age 8h";
 
 const LIST_CHANGES: &str = "\
 Examples:
@@ -115,6 +117,13 @@ pub(super) struct Verify {
     /// Check only this full backup (an ID or `latest`) and the change log up to the next full backup
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     pub backup: Option<String>,
+    /// Check that no object is missing and that all checksums match, without decrypting. Needs no private key
+    #[arg(long, conflicts_with = "identity")]
+    pub checksums_only: bool,
+    /// Fail if the newest restorable data is older than this, such as 8h. An idle cluster adds only full backups, so
+    /// allow for the interval of backup_schedule (6h by default) plus the time between copies
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub max_age: Option<Duration>,
     /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
@@ -189,6 +198,10 @@ pub(super) struct Restore {
     /// Write no snapshot; show what would be restored and the command to restore it
     #[arg(long)]
     pub dry_run: bool,
+}
+
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    typed::duration(text).filter(|age| !age.is_zero()).ok_or("accepted: a duration such as 30m, 8h or 2d")
 }
 
 fn revision(text: &str) -> Result<Until, &'static str> {

@@ -1,34 +1,33 @@
-//! `etcd-backupctl verify`. It reads each object as a restore does, and goes on after damage.
+//! `etcd-backupctl verify`. It checks each object, and goes on after damage.
 
-use anyhow::{Context as _, Result, ensure};
-use etcd_charm_ports::etcd;
+mod completeness;
+mod objects;
+#[cfg(test)]
+mod tests;
+
+use anyhow::{Error, Result, ensure};
+use etcd_charm_ports::clock;
 use etcd_charm_ports::plural::counted;
-use futures_util::stream::{self, StreamExt as _};
 use serde_json::json;
-use tokio::task::spawn_blocking;
 
+use self::objects::{Checked, Checker, Method};
 use super::Output;
 use super::arguments::Verify;
-use super::failure::{self, Failure, is_damage};
+use super::failure::Failure;
 use super::session::{Scratch, Session};
 use crate::catalog::flaws::{self, Flaw};
-use crate::catalog::listing::Depth;
+use crate::catalog::listing::{self, Depth};
 use crate::catalog::{Source, history};
 use crate::format::names::{Full, Point, Segment};
-use crate::progress::Progress;
-use crate::restore::log_reader::{Reader, Unsound};
-use crate::restore::refusal::Unavailable;
+use crate::restore::refusal::{BadRequest, Unavailable};
 use crate::restore::target::{Target, Until, backup_id};
-use crate::restore::{plan, rebuild, request};
-use crate::snapshot::restoring::archive::DATABASE;
+use crate::restore::{plan, request};
 use crate::time::Timestamp;
-
-/// How many segments are checked at a time.
-const AT_ONCE: usize = 8;
 
 /// The objects to read, and what their names already show to be wrong.
 struct Scope {
     fulls: Vec<Full>,
+    /// The change log as merged segments, because the names of a long log would not fit into memory.
     segments: Vec<Segment>,
     flaws: Vec<Flaw>,
 }
@@ -62,102 +61,99 @@ impl Scope {
 
 pub(super) async fn run(session: &Session<'_>, given: &Verify) -> Result<Output> {
     let backup = backup_id(given.backup.as_deref().unwrap_or_default())?;
-    let source = request::find(&session.store, session.whose(), backup, Depth::All).await?;
+    let name = request::find(&session.store, session.whose(), backup, Depth::LATEST).await?.name;
+    let source = listing::folded(&session.store, &name, Depth::All).await?;
+    let now = Timestamp::from_millis(clock::now_ms());
     let scope = if given.backup.is_some() { Scope::of_backup(&source, backup)? } else { Scope::all(&source) };
     ensure!(!scope.fulls.is_empty(), Unavailable::NoBackup);
-    let scratch = Scratch::temporary()?;
-    let mut problems = damage(session.reader(&scratch), &source.name, &scope).await?;
+    let scratch = if given.checksums_only { None } else { Some(Scratch::temporary()?) };
+    let method = scratch.as_ref().map_or(Method::Checksums, |it| Method::Contents(session.reader(it)));
+    let checked = Checker { store: &session.store, source: &source, method }.check(&scope).await;
+    let checked = checked.map_err(suggest_checksums)?;
+
+    let mut problems = checked.problems.clone();
     problems.extend(scope.flaws.iter().map(Flaw::to_string));
     if backup.is_none() {
         problems.extend(flaws::unreachable_log(&source).map(|log| log.to_string()));
+        problems.extend(completeness::recorded_loss(&source));
     }
+    problems.extend(given.max_age.and_then(|max_age| completeness::staleness(&source, max_age, now)));
+    let mut warnings = completeness::doubts(&source, now);
+    // This check promises that no object is missing, so it cannot pass while one may be.
+    if given.checksums_only && given.backup.is_none() {
+        problems.append(&mut warnings);
+    }
+    warnings.extend(completeness::running_upload(&source, now).map(|full| {
+        format!(
+            "{} is ignored: either the backup is unfinished or its manifest is lost",
+            source.path(&full.object())
+        )
+    }));
 
+    let count = problems.len() + checked.omitted_problems;
+    if checked.omitted_problems > 0 {
+        problems.push(format!("{} more objects are damaged or missing", checked.omitted_problems));
+    }
+    let lines = report(given, &source, &scope, &checked, &problems);
+    let failure = (count > 0).then(|| Failure::Problems(count).into());
+    Ok(Output { lines, warnings, failure, ..Output::default() })
+}
+
+fn suggest_checksums(error: Error) -> Error {
+    if matches!(error.downcast_ref(), Some(BadRequest::NoKeyForBackup { .. } | BadRequest::NoKeyForLog)) {
+        return error.context("only --checksums-only works without all private keys");
+    }
+    error
+}
+
+fn report(
+    given: &Verify,
+    source: &Source,
+    scope: &Scope,
+    checked: &Checked,
+    problems: &[String],
+) -> Vec<String> {
+    let not_checked = not_checked(given, checked);
     let outcome = if problems.is_empty() { "passed" } else { "failed" };
-    let last = history::all(&source).iter().find_map(|history| history.spans().pop()).map(|span| span.to);
+    let last = history::all(source).iter().find_map(|history| history.spans().pop()).map(|span| span.to);
     let mut lines = Vec::new();
     if given.json {
         let backups: Vec<String> = scope.fulls.iter().map(|full| full.id.to_string()).collect();
         let result = json!({
             "source": source.name,
             "backups": backups,
-            "log-objects": scope.segments.len(),
+            "log-objects": checked.segments,
             "last-revision": last.map(|last| last.revision),
             "last-time": last.map(|last| last.at.to_string()),
+            "not-checked": not_checked,
             "problems": problems,
             "outcome": outcome,
         });
         lines.push(format!("{result:#}"));
     } else {
         let fulls = counted(scope.fulls.len(), "full backup", "full backups");
-        let segments = counted(scope.segments.len(), "object", "objects");
+        let segments = counted(checked.segments, "object", "objects");
         lines.push(format!("source: {}", source.name));
         lines.push(format!("checked: {fulls} and {segments} of the change log"));
+        lines.extend(not_checked.iter().map(|what| format!("not checked: {what}")));
         lines.extend(last.map(|last| format!("last: revision {} at {}", last.revision, last.at)));
         lines.extend(problems.iter().map(|problem| format!("problem: {problem}")));
         lines.push(format!("outcome: {outcome}"));
     }
-    let failure = (!problems.is_empty()).then(|| Failure::Problems(problems.len()).into());
-    Ok(Output { lines, warnings: doubts(&source), failure, ..Output::default() })
+    lines
 }
 
-/// What a sound store can have too, but may be a loss.
-fn doubts(source: &Source) -> Vec<String> {
-    let evident = flaws::evident(source);
-    let mut doubts = Vec::new();
-    for flaw in flaws::since(&history::all(source), None, Timestamp::ZERO) {
-        if !evident.contains(&flaw) && !source.accepted.contains(&flaw.after) {
-            doubts.push(format!("{flaw}: those revisions have either expired or been lost"));
-        }
+fn not_checked(given: &Verify, checked: &Checked) -> Vec<String> {
+    let mut all = vec!["whether the oldest backups or the end of the change log are missing".to_owned()];
+    if given.checksums_only {
+        all.push("whether the objects can be decrypted and contain valid data".to_owned());
     }
-    for full in source.timelines.iter().flat_map(|timeline| &timeline.unfinished) {
-        doubts.push(format!(
-            "{} is ignored: either the backup is unfinished or its manifest is lost",
-            source.path(&full.object())
-        ));
+    if checked.without_checksum > 0 {
+        let objects = counted(checked.without_checksum, "object", "objects");
+        all.push(format!("{objects} that an earlier version wrote without a checksum"));
     }
-    doubts
-}
-
-/// What is wrong with the objects. An error means that they could not all be checked.
-async fn damage(reader: Reader<'_>, source: &str, scope: &Scope) -> Result<Vec<String>> {
-    let quiet = Reader { progress: &Progress::default(), ..reader };
-    let mut problems = Vec::new();
-    for (done, full) in (0..).zip(&scope.fulls) {
-        reader.progress.count("checking", done, scope.fulls.len() as u64, "full backups");
-        problems.extend(problem(check_full(quiet, source, *full).await)?);
+    if given.backup.is_some() {
+        all.push("the other full backups and their change log".to_owned());
     }
-    let mut done = 0;
-    // Two timelines may have segments of the same name, which must not be on the disk together.
-    for log in scope.segments.chunk_by(|one, next| one.timeline == next.timeline) {
-        let mut checks =
-            stream::iter(log).map(|segment| check_segment(quiet, source, *segment)).buffered(AT_ONCE);
-        while let Some(checked) = checks.next().await {
-            problems.extend(problem(checked)?);
-            done += 1;
-            reader.progress.count("checking the change log", done, scope.segments.len() as u64, "objects");
-        }
-    }
-    Ok(problems)
-}
-
-fn problem(checked: Result<()>) -> Result<Option<String>> {
-    match checked {
-        Err(error) if is_damage(&error) => Ok(Some(failure::in_words(&error))),
-        checked => checked.map(|()| None),
-    }
-}
-
-async fn check_full(reader: Reader<'_>, source: &str, full: Full) -> Result<()> {
-    let name = format!("{source}/{}", full.object());
-    ensure!(!full.is_damaged, Unsound(format!("{name} is marked as damaged")));
-    rebuild::unpack(reader, source, full).await?;
-    let database = reader.scratch_dir.join(DATABASE);
-    let counted = spawn_blocking(move || etcd::count_keys(&database)).await?;
-    counted.map(drop).context(Unsound(format!("cannot read the keys in {name}")))
-}
-
-async fn check_segment(reader: Reader<'_>, source: &str, segment: Segment) -> Result<()> {
-    let read = reader.times(source, &segment).await;
-    reader.remove(&[segment])?;
-    read.map(drop)
+    all
 }

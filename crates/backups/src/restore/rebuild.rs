@@ -103,10 +103,15 @@ impl Rebuild<'_> {
     }
 }
 
+/// Reads a full backup's manifest. One that cannot be parsed is [`Unsound`].
+pub(crate) async fn read_manifest(store: &Store, source: &str, full: Full) -> Result<Manifest> {
+    let manifest = listing::manifest(store, source, &full).await?;
+    manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))
+}
+
 /// Reads a full backup's manifest, and fails unless one of the reader's keys opens that backup.
 pub(crate) async fn open_manifest(reader: Reader<'_>, source: &str, full: Full) -> Result<Manifest> {
-    let manifest = listing::manifest(reader.store, source, &full).await?;
-    let manifest = manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))?;
+    let manifest = read_manifest(reader.store, source, full).await?;
     let object = format!("{source}/{}", full.object());
     ensure!(
         reader.keys.fit(&manifest.recipients),
