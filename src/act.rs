@@ -14,6 +14,7 @@ mod first_answer;
 pub(crate) mod maintenance;
 mod membership;
 mod no_space;
+mod other_voters;
 mod owner;
 mod pause;
 mod preload;

@@ -16,6 +16,7 @@ use etcd_charm_rules::world::restart_safety::{may_hold_lock, why_not_restart};
 use etcd_charm_rules::world::{World, room};
 
 use super::membership::{another, own};
+use super::other_voters::{self, while_all_serve};
 use super::restart::{serve_again, under_restart_lock};
 use super::{StepError, preload, snap};
 use crate::servers::ClusterLock;
@@ -23,6 +24,7 @@ use crate::servers::ClusterLock;
 /// Time for a member to catch up with the writes that it missed.
 const CATCH_UP: Duration = Duration::from_secs(60);
 pub(crate) const LOOK_FIRST: &str = "run the health action, and retry once all members are healthy";
+const ABANDONED: &str = "another member stopped serving, so the defragmentation was abandoned";
 const INTERRUPTED: &str = "the attempt was interrupted";
 const TOO_MANY_WRITES: &str = "the member missed too many writes, and received the raft leader's fragmented database; \
     choose a quieter time, or run the defrag action, which delays clients";
@@ -137,12 +139,19 @@ async fn shrink(mode: Defragmentation, world: &World, status: &MemberStatus) -> 
 async fn while_stopped(world: &World, before: &MemberStatus) -> Result<i64, StepError> {
     let data = Path::new(&world.host.disk.place.data);
     let stop = async || host::etcd_service().stop().await.context("cannot stop etcd's service");
+    let others = other_voters::clients(world)?;
+    let programs = host::etcd_programs();
+    let timeout = patience(before.db_size_bytes);
     stop().await?;
-    let replaced = offline_defrag::run(&host::etcd_programs(), data, patience(before.db_size_bytes)).await;
+    let watched = while_all_serve(&others, offline_defrag::run(&programs, data, timeout)).await;
     // A server that somebody else has started meanwhile is waiting for the old file, and must never get it.
     stop().await?;
+    let is_abandoned = watched.is_err();
+    let replaced = watched.context(ABANDONED).flatten();
     let replaced = replaced.map(drop).inspect_err(|error| tracing::warn!("{error:#}"));
-    preload::other_members(world).await;
+    if !is_abandoned {
+        preload::other_members(world).await;
+    }
     snap::start_service(world).await?;
     serve_again(world).await?;
     replaced?;

@@ -109,6 +109,22 @@ mod long {
     }
 
     #[test]
+    fn a_defragmentation_is_abandoned_when_another_member_fails() {
+        let model = &crate::backups::cluster(crate::NEXT, 3, &[]);
+        model.settle(3);
+        let file = created(model, UNIT);
+        let printed = defragment_with_pause(model, || {
+            model.kill_machines(["etcd/2"]);
+            wait_until("the charm to give up", || {
+                !model.shell(UNIT, &format!("ls {DATA}/")).contains("defrag.new")
+            });
+        });
+        assert!(printed.contains("another member stopped serving"), "{printed}");
+        assert_eq!(created(model, UNIT), file);
+        model.etcdctl(UNIT, "put quorum restored");
+    }
+
+    #[test]
     fn a_member_that_gets_the_fragmented_file_back_is_reported_and_not_stopped_again() {
         let model = &crate::backups::cluster(crate::NEXT, 3, &["etcd_settings=snapshot-catchup-entries=10"]);
         model.settle(3);
