@@ -21,6 +21,7 @@ export HELM := $(CURDIR)/.cache/helm/bin/helm
 export TOFU := $(CURDIR)/.cache/tofu/bin/tofu
 export OLDEST_PROTOC := $(CURDIR)/.cache/protoc/bin/protoc
 export MINIO := $(CURDIR)/.cache/minio/bin/minio
+export RCLONE_PROGRAM := $(CURDIR)/.cache/rclone/bin/rclone
 export SEAWEEDFS := $(CURDIR)/.cache/weed/bin/weed
 export AZURITE := $(CURDIR)/.cache/azurite/azurite.tar
 export PROMETHEUS := $(CURDIR)/.cache/prometheus/prometheus

@@ -20,6 +20,9 @@ readonly minio_package="minio-server ==2025.01.20.14.49.07 hbcca054_1"
 readonly minio_sum=64ec235861580506d91aea596e7459afe2587322567246a35b247318606db43b
 readonly seaweedfs_package="seaweedfs ==4.18 hfc2019e_0"
 readonly seaweedfs_sum=9267bfd6eaa3b3c0fd8278f28cca98b8f63c8593b1ab02b309aad26043445288
+# Likewise rclone, with which the manual copies backups.
+readonly rclone_package="rclone ==1.73.3 h519d9b9_0"
+readonly rclone_sum=62d4238a154f04d6c925a80912dc4c7622e7366c8395f6ed819466c99c778dd1
 # Likewise the versions of etcd that clusters of the Python charm may still run, by minor version.
 declare -rA old_etcd_packages=(
     [3.1]="etcd ==3.1.16 0" [3.2]="etcd ==3.2.21 0" [3.3]="etcd ==3.3.15 h375a9b1_0" [3.4]="etcd ==3.4.3 h375a9b1_0"

@@ -2,6 +2,7 @@
 //! on the page's own model or on one shared with other pages, and must print what the page shows.
 //! With `WRITE_PAGES=1`, a page that differs gets the output of this run instead.
 
+mod copies;
 mod plain_etcd;
 
 use std::collections::BTreeSet;
@@ -124,7 +125,7 @@ fn the_bundle_has_the_options_and_relations_of_its_page() {
 
 #[test]
 fn every_page_with_commands_is_run() {
-    let mut run = [RUN, &[plain_etcd::PAGE]].concat();
+    let mut run = [RUN, &[copies::PAGE, plain_etcd::PAGE]].concat();
     run.sort_unstable();
     let pages = pages::all();
     let with_commands: Vec<&str> =
