@@ -24,6 +24,8 @@ use crate::servers::ClusterLock;
 /// Time for a member to catch up with the writes that it missed.
 const CATCH_UP: Duration = Duration::from_secs(60);
 pub(crate) const LOOK_FIRST: &str = "run the health action, and retry once all members are healthy";
+/// Has the time until which the Nagios checks in `templates/` expect the server to be down (Unix time, in seconds).
+const PLANNED_STOP_FILE: &str = "/run/etcd-charm.planned-stop";
 const ABANDONED: &str = "another member stopped serving, so the defragmentation was abandoned";
 const INTERRUPTED: &str = "the attempt was interrupted";
 const TOO_MANY_WRITES: &str = "the member missed too many writes, and received the raft leader's fragmented database; \
@@ -128,10 +130,19 @@ async fn shrink(mode: Defragmentation, world: &World, status: &MemberStatus) -> 
         Defragmentation::Online => {
             defragment(&world.member_name(), &own(world).await?, status.db_size_bytes).await?
         }
-        Defragmentation::Offline => while_stopped(world, status).await?,
+        Defragmentation::Offline => in_planned_stop(world, status).await?,
     };
     tracing::info!(before_bytes = status.db_size_bytes, after_bytes = after, "defragmented");
     Ok(())
+}
+
+/// Keeps Nagios quiet for as long as the defragmentation and the start may take. Returns the new size.
+async fn in_planned_stop(world: &World, before: &MemberStatus) -> Result<i64, StepError> {
+    let deadline_s = clock::now_s() + 2 * patience(before.db_size_bytes).as_secs();
+    record::write_file(PLANNED_STOP_FILE, deadline_s.to_string(), 0o644)?;
+    let outcome = while_stopped(world, before).await;
+    record::remove(PLANNED_STOP_FILE)?;
+    outcome
 }
 
 /// Returns the new size. The service stays enabled and the database is whole at all times, so after an interruption

@@ -66,6 +66,7 @@ mod long {
     use crate::sim::{Kind, RESTART_MS, Writer};
 
     const UNIT: &str = "etcd/1";
+    const PLANNED_STOP: &str = "/run/etcd-charm.planned-stop";
     const LIVE_MIB: u64 = 100;
 
     on_kinds!(a_member_comes_back_from_an_interrupted_defragmentation: OLD; PRESENT, NEXT, COMING);
@@ -78,6 +79,7 @@ mod long {
         let mut holder = model.watch(UNIT, &hold);
         let action = model.start(&["run", "--wait=5m", UNIT, "restart", "defrag=true", "--format", "json"]);
         wait_until("the member to stop", || model.shell(UNIT, &format!("ls {DATA}/")).contains("defrag.new"));
+        model.shell(UNIT, &format!("test $(runuser -u nobody cat {PLANNED_STOP}) -gt $(date +%s)"));
         meanwhile();
         model.shell(UNIT, "touch /tmp/release");
         assert!(holder.wait().unwrap().success());
@@ -121,6 +123,7 @@ mod long {
         });
         assert!(printed.contains("another member stopped serving"), "{printed}");
         assert_eq!(created(model, UNIT), file);
+        model.shell(UNIT, &format!("test ! -e {PLANNED_STOP}"));
         model.etcdctl(UNIT, "put quorum restored");
     }
 

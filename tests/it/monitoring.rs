@@ -126,6 +126,14 @@ fn silence_is_never_ok(model: &Model) {
     check(model, ALARMS, 2, "CRITICAL: etcd hangs");
     model.shell("etcd/0", &format!("kill -CONT {server}"));
     model.shell("etcd/0", "systemctl stop snap.etcd.etcd");
+    let plan_stop = |until: &str| {
+        let file = "/run/etcd-charm.planned-stop";
+        model.shell("etcd/0", &format!("date -d '{until}' +%s > {file}; chmod 644 {file}"))
+    };
+    plan_stop("1 hour");
+    check(model, ALARMS, 0, "OK: planned stop");
+    check(model, SERVICE, 0, "OK: planned stop");
+    plan_stop("1 second ago");
     check(model, ALARMS, 3, "UNKNOWN: ");
     check(model, SERVICE, 2, "CRITICAL: ");
     model.shell("etcd/0", "systemctl start snap.etcd.etcd");
