@@ -377,7 +377,7 @@ fn a_listing_names_several_keys_and_does_not_vouch_for_an_unreadable_manifest() 
 #[test]
 fn the_history_of_a_key_leads_to_its_earlier_value_with_several_identities() {
     let home = Home::new();
-    fs::write(home.0.path().join("other"), age::x25519::Identity::generate().to_string().expose_secret())
+    fs::write(home.0.path().join("other"), age::pq::Identity::generate().to_string().expose_secret())
         .unwrap();
     let changes = "etcd-backupctl list-changes store --since 2026-12-30T00:00:00Z --key /shop/mode";
     for identities in ["-i key -i other", "-i other -i key"] {

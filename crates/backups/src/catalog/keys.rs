@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn a_backup_needs_only_one_of_its_keys() {
-        let private = age::x25519::Identity::generate();
+        let private = age::pq::Identity::generate();
         let new = private.to_public().to_string();
         let old = "age1old".to_owned();
         let mut all = manifests(&source([timeline(id(1), &[1, 2, 3, 4], &[])]));
