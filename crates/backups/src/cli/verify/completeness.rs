@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use etcd_charm_ports::times::lasting;
 
-use crate::catalog::{Source, flaws, history};
-use crate::format::names::{Full, LOST};
+use crate::catalog::{Source, Timeline, flaws, history};
+use crate::format::names::{Full, LOST, Link, TimelineId};
 use crate::time::Timestamp;
 
 /// How long after its snapshot a full backup may still be waiting for its manifest.
@@ -67,10 +67,25 @@ pub(super) fn doubts(source: &Source, now: Timestamp) -> Vec<String> {
                 source.path(&full.object())
             ));
         }
-        if timeline.id.is_proved() && timeline.origin.is_none() {
-            let origin = source.path(&format!("origin_{}_*", timeline.id));
+        if let Some(id) = missing_origin(source, timeline) {
+            let origin = source.path(&format!("origin_{id}_*"));
             doubts.push(format!("{origin} is missing: copy the empty files too"));
         }
     }
     doubts
+}
+
+/// The timeline whose origin is missing, if it is this timeline or the one that this timeline continues. A timeline that
+/// recorded nothing consists only of its origin.
+fn missing_origin(source: &Source, timeline: &Timeline) -> Option<TimelineId> {
+    let Some(origin) = timeline.origin else { return timeline.id.is_proved().then_some(timeline.id) };
+    let parent = origin.parent?;
+    if origin.link != Link::Continues || source.timeline(parent).is_some() {
+        return None;
+    }
+    let mut earlier = source.timelines.iter().filter(|other| other.id < parent);
+    let is_accepted = source.accepted.contains(&earlier.clone().next_back()?.highest());
+    let is_marked = source.expiries.iter().any(|expiry| expiry.timeline > parent);
+    let has_expired = is_marked && earlier.all(|other| other.segments.is_empty());
+    (!is_accepted && !has_expired).then_some(parent)
 }

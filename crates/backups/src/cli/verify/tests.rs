@@ -145,7 +145,7 @@ fn needed(source: &Source) -> BTreeSet<String> {
     names
 }
 
-/// The segments whose removal leaves a store that could be intact, as docs/limits.md says: the end of a history, and a
+/// The objects whose removal leaves a store that could be intact, as docs/limits.md says: the end of a history, and a
 /// beginning that has expired in the original.
 fn undetectable(source: &Source) -> Vec<String> {
     let mut segments = Vec::new();
@@ -155,7 +155,10 @@ fn undetectable(source: &Source) -> Vec<String> {
         let expired_until = source.expiries.first().map_or(0, |expiry| expiry.start.revision);
         segments.extend(history.segments().next().filter(|first| first.last.revision <= expired_until));
     }
-    segments.iter().map(Segment::object).collect()
+    let before_log = source.timelines.iter().take_while(|timeline| timeline.segments.is_empty());
+    let expired = before_log.filter(|timeline| source.expiries.iter().any(|it| it.timeline > timeline.id));
+    let origins = expired.map(|timeline| timeline.origin.unwrap().to_string());
+    segments.iter().map(Segment::object).chain(origins).collect()
 }
 
 /// Whether both are manifests that differ in nothing that a restore needs.
