@@ -27,7 +27,7 @@ pub(super) async fn run(session: &Session<'_>, given: &ListChanges) -> Result<Ou
     let commands = Commands { session, histories: history::all(&source) };
     let mut listing = list_changes::run(session.reader(&scratch), &source, None, &query, &commands).await?;
     if let Some(revision) = listing.revision_before
-        && let Some(key) = &given.key
+        && let Some(key) = given.key.as_ref().filter(|key| !key.is_empty())
     {
         let get =
             session.command("get", &source.name, Target { until: Until::Revision(revision), backup: None });
