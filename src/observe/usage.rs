@@ -56,7 +56,7 @@ fn lines(entries: &[(String, Share)], counted: &str, usage: &Usage) -> String {
         let when =
             if error.kind() == ErrorKind::TimedOut { "in time" } else { "while etcd was writing to it" };
         lines.push(format!(
-            "the newest {counted} are not counted: the database file could not be read to the end {when}"
+            "the oldest {counted} are not counted: the database file could not be read to the end {when}"
         ));
     }
     if lines.is_empty() { "none".to_owned() } else { lines.join("\n") }

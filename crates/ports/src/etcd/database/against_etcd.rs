@@ -79,22 +79,28 @@ fn a_walk_sees_every_record_once_while_the_server_reuses_pages() {
         client.preload_database().await.unwrap();
         let database = Path::new(&server.settings.data_dir).join("member/snap/db");
         let runtime = tokio::runtime::Handle::current();
-        let keys_with_commits = move |mut commits| {
+        let reuse_pages = async move || {
+            client.compact(client.confirm_quorum().await.unwrap(), true).await.unwrap();
+            for _ in 0..30 {
+                client.put(b"busy", &[7; 1000]).await.unwrap();
+                client.preload_database().await.unwrap();
+            }
+        };
+        let walk = move |is_disturbed: bool| {
             let mut keys = Vec::new();
             let walked = Pages::walk_live_bucket(&database, revisions::RECORDS, &mut |record| {
-                for _ in 0..std::mem::take::<u32>(&mut commits) {
-                    runtime.block_on(client.put(b"busy", &[7; 3000])).unwrap();
-                    runtime.block_on(client.preload_database()).unwrap();
+                if is_disturbed && keys.is_empty() {
+                    runtime.block_on(reuse_pages());
                 }
                 keys.push(record.key.to_vec());
                 Ok(())
             });
             walked.map(|()| keys).unwrap()
         };
-        let walks = tokio::task::spawn_blocking(move || [0, 20, 20, 0].map(keys_with_commits)).await.unwrap();
-        assert_eq!(walks[3].len(), walks[0].len() + 40);
-        assert!(walks[2].len() >= walks[0].len() + 20);
-        assert!(walks.is_sorted_by(|earlier, later| later.starts_with(earlier)));
+        let [during, after] = tokio::task::spawn_blocking(move || [true, false].map(walk)).await.unwrap();
+        assert!(during.is_sorted_by(|newer, older| newer > older));
+        let survivors = &after[30..];
+        assert!(survivors.len() >= 300 && survivors.iter().all(|key| during.contains(key)));
     });
 }
 

@@ -77,6 +77,16 @@ pub(super) type Visitor<'a> = &'a mut dyn FnMut(Item<'_>) -> io::Result<()>;
 /// The keys that a node may have: from the first, and below the second.
 type Bounds<'a> = (&'a [u8], Option<&'a [u8]>);
 
+/// The order of a walk.
+#[derive(Clone, Copy)]
+enum Direction<'a> {
+    Forward,
+    /// Through a live file, from the end or from below a key that was already seen.
+    Backward {
+        below: Option<&'a [u8]>,
+    },
+}
+
 impl Pages {
     /// Both of the first two pages describe the file; the newest valid one counts.
     pub fn open(path: &Path) -> io::Result<Pages> {
@@ -145,7 +155,7 @@ impl Pages {
 
     /// Reads a whole tree, and checks that its keys are in order. That also means that no leaf is read twice.
     pub fn walk(&self, top: &Node, visit: Visitor<'_>) -> io::Result<()> {
-        self.walk_below(top, (&[], None), None, 0, visit)
+        self.walk_below(top, (&[], None), Direction::Forward, 0, visit)
     }
 
     /// The same for a bucket, if there is one with this name.
@@ -153,15 +163,20 @@ impl Pages {
         self.bucket(name)?.map_or(Ok(()), |top| self.walk(&top, visit))
     }
 
-    /// Reads a bucket of a running server, which may reuse pages meanwhile. The walk then opens the file again, and
-    /// continues after the last key that it has seen.
+    /// Reads a bucket of a running server, from the highest key down. If the server reuses a page meanwhile, the walk
+    /// opens the file again and continues below the last key that it has seen.
     pub fn walk_live_bucket(path: &Path, name: &[u8], visit: Visitor<'_>) -> io::Result<()> {
-        let mut last_key = Vec::new();
+        let mut last_key: Option<Vec<u8>> = None;
         let mut futile_attempts = 0;
         loop {
-            let after = last_key.clone();
-            let walked = Pages::open(path)?.resume_walk(name, &mut last_key, visit);
-            futile_attempts = if last_key == after { futile_attempts + 1 } else { 0 };
+            let below = last_key.clone();
+            let walked = Pages::open(path)?.walk_backward(name, below.as_deref(), &mut |item| {
+                let key = item.key.to_vec();
+                visit(item)?;
+                last_key = Some(key);
+                Ok(())
+            });
+            futile_attempts = if last_key == below { futile_attempts + 1 } else { 0 };
             let may_be_reused =
                 walked.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidData);
             if !may_be_reused || futile_attempts == FUTILE_ATTEMPTS_MAX {
@@ -170,29 +185,16 @@ impl Pages {
         }
     }
 
-    /// Visits the items after `last_key`, and advances that key.
-    fn resume_walk(&self, name: &[u8], last_key: &mut Vec<u8>, visit: Visitor<'_>) -> io::Result<()> {
-        let Some((top, end)) = self.bucket(name)?.zip(self.last_key(name)?) else { return Ok(()) };
-        let after = last_key.clone();
-        self.walk_below(&top, (&[], None), Some(&after), 0, &mut |item| {
-            let key = item.key;
-            visit(item)?;
-            key.clone_into(last_key);
-            Ok(())
-        })?;
-        // The last page may have been split, and then reused for its own first half.
-        if *last_key < end {
-            return Err(damaged("a page was overwritten"));
-        }
-        Ok(())
+    fn walk_backward(&self, name: &[u8], below: Option<&[u8]>, visit: Visitor<'_>) -> io::Result<()> {
+        let Some(top) = self.bucket(name)? else { return Ok(()) };
+        self.walk_below(&top, (&[], None), Direction::Backward { below }, 0, visit)
     }
 
-    /// Only a walk through a live file has `resume_after`, the last key that it has seen.
     fn walk_below(
         &self,
         node: &Node,
         bounds: Bounds<'_>,
-        resume_after: Option<&[u8]>,
+        direction: Direction<'_>,
         depth: usize,
         visit: Visitor<'_>,
     ) -> io::Result<()> {
@@ -205,30 +207,25 @@ impl Pages {
         }
         let key_of =
             |index| if is_leaf { Ok(node.item(index)?.key) } else { node.child(index).map(|to| to.0) };
+        let is_backward = matches!(direction, Direction::Backward { .. });
         // A reused page may hold later keys of the same bucket, which would be in order but leave a gap.
-        if resume_after.is_some() && depth > 0 && key_of(0)? != bounds.0 {
+        if is_backward && depth > 0 && key_of(0)? != bounds.0 {
             return Err(damaged("a page was overwritten"));
         }
-        for index in 0..count {
+        for position in 0..count {
+            let index = if is_backward { count - 1 - position } else { position };
             let key = key_of(index)?;
             let next = if index + 1 < count { Some(key_of(index + 1)?) } else { bounds.1 };
             if key < bounds.0 || next.is_some_and(|next| next <= key) {
                 return Err(damaged("its keys are out of order"));
             }
-            let upper_bound = if is_leaf { Some(key) } else { next };
-            if upper_bound.zip(resume_after).is_some_and(|(bound, seen)| bound <= seen) {
+            if matches!(direction, Direction::Backward { below: Some(seen) } if key >= seen) {
                 continue;
             }
             if is_leaf {
                 visit(node.item(index)?)?;
             } else {
-                self.walk_below(
-                    &self.node(node.child(index)?.1)?,
-                    (key, next),
-                    resume_after,
-                    depth + 1,
-                    visit,
-                )?;
+                self.walk_below(&self.node(node.child(index)?.1)?, (key, next), direction, depth + 1, visit)?;
             }
         }
         Ok(())

@@ -40,13 +40,14 @@ impl Share {
 pub struct Usage {
     /// By bytes. The empty prefix stands for the keys that are in no folder.
     pub largest_prefixes: Vec<(String, Share)>,
-    /// The keys with several revisions, by their number. Among very many keys, a key's early revisions may be missed.
+    /// The keys with several revisions, by their number. Among very many keys, some of a key's revisions may be missed.
     pub most_revised_keys: Vec<(String, Share)>,
-    /// Why the last records are not counted: the timeout has passed, or their pages could not be read.
+    /// Why the oldest records are not counted: the timeout has passed, or their pages could not be read.
     pub cut_short: Option<io::Error>,
 }
 
-/// At most `count` prefixes and `count` keys of this database.
+/// At most `count` prefixes and `count` keys of this database. The newest revisions are counted first, because they
+/// show the busy keys.
 pub fn usage(database: &Path, count: usize, timeout: Duration) -> io::Result<Usage> {
     let deadline = Instant::now() + timeout;
     let mut levels: [BTreeMap<Vec<u8>, Share>; LEVELS] = Default::default();
