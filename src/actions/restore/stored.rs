@@ -201,6 +201,7 @@ impl StoredState {
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
         let target = self.target()?;
         let (source, living) = telling(self.source(&opened, world, target.depth()), progress, tools).await?;
+        request::suggest_other_sources(&opened.store, self.whose(&opened), &source).await?;
         let choice = request::plan(rebuild.reader(), &source, target, living).await?;
         let warning = choice.warning(Front::Charm);
         let plan = choice.plan;
