@@ -23,6 +23,7 @@ pub enum BackupProblem {
     FullBackupOverdue,
     LogBehind,
     Gaps,
+    NotCopied,
     DrillFailed,
     DrillOverdue,
     MemberSilent,
@@ -53,6 +54,9 @@ impl BackupProblem {
             Self::FullBackupOverdue => Short::new("a full backup is overdue").then("run create-backup"),
             Self::LogBehind => Short::new("the log is behind").then("see journalctl -u etcd-backup"),
             Self::Gaps => Short::new("some revisions cannot be restored"),
+            Self::NotCopied => {
+                Short::new("earlier backups are in the previous store").then("copy them to the new one")
+            }
             Self::DrillFailed => Short::new("the last drill has failed").then("run verify-backup"),
             Self::DrillOverdue => Short::new("a drill is overdue").then("run verify-backup"),
             Self::MemberSilent => Short::new("the service cannot reach this unit's member"),

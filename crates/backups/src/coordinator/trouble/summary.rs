@@ -25,6 +25,7 @@ impl Trouble {
                 Warning::LogBehind => BackupProblem::LogBehind,
                 Warning::UnusableIdentity(_) => BackupProblem::UnusableIdentity,
                 Warning::Losses(_) => BackupProblem::Gaps,
+                Warning::LossesAfterMove { .. } | Warning::NotCopied(_) => BackupProblem::NotCopied,
                 Warning::ScheduleEnded => BackupProblem::ScheduleEnded,
                 Warning::UncertainClock(_) => BackupProblem::UncertainClock,
                 Warning::DrillOverdue => BackupProblem::DrillOverdue,

@@ -3,7 +3,7 @@
 use etcd_charm_ports::etcd::Alarm;
 
 use super::*;
-use crate::decide::reports::status;
+use crate::decide::reports::diagnosis::Diagnosis;
 use crate::decide::rig::check::verdict;
 use crate::decide::rig::worlds::{answer_ports, done, fill_database, settled, three};
 use crate::options::Calendar;
@@ -71,7 +71,7 @@ fn the_space_in_use_is_measured_once_and_health_still_names_the_alarm() {
     assert_eq!(next(&w), None);
     w.attempts.done.clear();
     assert_prevented(&w, Step::MeasureFullDatabase, &[]);
-    assert!(status::diagnosis(&w).unwrap().to_string().starts_with("NOSPACE alarm"));
+    assert!(Diagnosis::of(&w, None).status.unwrap().to_string().starts_with("NOSPACE alarm"));
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn the_alarm_is_disarmed_once_every_running_member_fits_its_own_quota() {
 fn a_failed_step_is_reported_after_the_alarm() {
     let mut w = full(1, 20);
     w.attempts.failed.insert(StepKind::DefragmentFullDatabase, "the disk is full".into());
-    let message = status::diagnosis(&w).unwrap().to_string();
+    let message = Diagnosis::of(&w, None).status.unwrap().to_string();
     assert!(message.starts_with("NOSPACE alarm") && message.ends_with("the disk is full"), "{message}");
 }
 
