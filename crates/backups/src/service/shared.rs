@@ -144,8 +144,8 @@ impl Shared {
         Ok(keys)
     }
 
-    /// Remembers how a task has ended, and logs when it begins or ceases to fail. Returns the task's value, or `None`
-    /// after a failure.
+    /// Remembers how a task has ended, and logs when it begins or ceases to fail, or fails for another cause. Returns
+    /// the task's value, or `None` after a failure.
     pub fn note<T>(&self, task: Task, outcome: Result<T>) -> Option<T> {
         let mut failures = self.failures.borrow_mut();
         let before = failures.remove(&task);
@@ -154,14 +154,14 @@ impl Shared {
             Ok(_) => {}
             Err(error) => {
                 let why = format!("{error:#}").replace(char::is_control, " ");
-                if before.is_none() {
-                    tracing::warn!("{why}");
-                }
-                let since = before.map_or_else(Instant::now, |failing| failing.since);
                 let problem = match task {
                     Task::Member => Some(BackupProblem::MemberSilent),
                     _ => store::problem_of(error),
                 };
+                if before.as_ref().is_none_or(|failing| failing.problem != problem) {
+                    tracing::warn!("{why}");
+                }
+                let since = before.map_or_else(Instant::now, |failing| failing.since);
                 failures.insert(task, Failing { since, why, problem });
             }
         }
