@@ -161,6 +161,9 @@ impl Coordinator {
     /// Notes that a linearizable read has returned `revision`.
     pub fn member_answers(&mut self, read: ReadStart, member: Member, revision: i64) {
         self.proved_tip.take_if(|tip| revision <= tip.revision);
+        for store in &mut self.saved.previous_stores {
+            store.last_revision.get_or_insert(revision);
+        }
         self.saved.lag.saw(revision, read.at, read.earliest);
         if self.member.is_none() {
             self.forget_dispute();

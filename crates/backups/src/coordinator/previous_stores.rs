@@ -23,6 +23,8 @@ pub(super) struct PreviousStore {
     pub left_at: ServiceTime,
     /// The store's newest full backup, until its backups are copied or the operator accepts their loss.
     pub uncopied: Option<Full>,
+    /// The cluster's revision just after the move. The store has no later ones.
+    pub last_revision: Option<i64>,
 }
 
 impl Coordinator {
@@ -45,10 +47,12 @@ impl Coordinator {
 
     /// The warning for these losses, which advises a copy if a previous store may have what is missing.
     pub(super) fn loss_warning(&self, losses: Vec<Flaw>) -> Warning {
-        let has_gap = losses.iter().any(|loss| !matches!(loss.kind, FlawKind::FailedDrill(_)));
-        match locations(self.saved.previous_stores.iter()) {
-            Some(previous) if has_gap => Warning::LossesAfterMove { losses, previous },
-            _ => Warning::Losses(losses),
+        let gaps = losses.iter().filter(|loss| !matches!(loss.kind, FlawKind::FailedDrill(_)));
+        let Some(first) = gaps.map(|gap| gap.after).min() else { return Warning::Losses(losses) };
+        let may_fill = |store: &&PreviousStore| store.last_revision.is_none_or(|last| first <= last);
+        match locations(self.saved.previous_stores.iter().filter(may_fill)) {
+            Some(previous) => Warning::LossesAfterMove { losses, previous },
+            None => Warning::Losses(losses),
         }
     }
 

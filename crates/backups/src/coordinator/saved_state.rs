@@ -161,7 +161,12 @@ impl SavedState {
         let uncopied = self.store.newest.or(self.store.oldest);
         if uncopied.is_some() {
             let location = location.to_owned();
-            self.previous_stores.push(PreviousStore { location, left_at: self.now(), uncopied });
+            self.previous_stores.push(PreviousStore {
+                location,
+                left_at: self.now(),
+                uncopied,
+                last_revision: None,
+            });
         }
     }
 

@@ -556,3 +556,10 @@ fn backups_that_were_not_copied_are_reported_for_a_week_or_until_that_is_accepte
     scene.source.accepted = flaws::accepted(&history::all(&scene.source));
     assert_eq!(scene.restarted(&coordinator, 1010).trouble(&[], None), None);
 }
+
+#[test]
+fn a_gap_after_the_move_is_not_blamed_on_it() {
+    let (_, coordinator) = moved();
+    let later = vec![flaws::Flaw { after: 900, until: 910, kind: flaws::FlawKind::Hole }];
+    assert_eq!(coordinator.loss_warning(later.clone()), Warning::Losses(later));
+}

@@ -23,6 +23,7 @@ pub enum BackupProblem {
     FullBackupOverdue,
     LogBehind,
     Gaps,
+    GapAfterMove,
     NotCopied,
     DrillFailed,
     DrillOverdue,
@@ -56,6 +57,9 @@ impl BackupProblem {
             Self::Gaps => Short::new("some revisions cannot be restored"),
             Self::NotCopied => {
                 Short::new("earlier backups are in the previous store").then("copy them to the new one")
+            }
+            Self::GapAfterMove => {
+                Short::new("the log has a gap").then("copy the backups from the previous store")
             }
             Self::DrillFailed => Short::new("the last drill has failed").then("run verify-backup"),
             Self::DrillOverdue => Short::new("a drill is overdue").then("run verify-backup"),
