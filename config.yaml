@@ -269,7 +269,7 @@ options:
     description: |
       How many of the newest full backups to keep, from 1 to 5000. The charm also keeps the full backups that
       `backup_log_window` requires. In addition, it keeps the last backup that passed a restore drill (a test restore),
-      unless that backup is unencrypted and new backups are encrypted.
+      unless that backup is unencrypted and new backups are encrypted. A lower value deletes backups immediately.
   backup_retention:
     type: string
     default: ""
@@ -278,7 +278,7 @@ options:
       `hourly`, `daily`, `weekly`, `monthly` and `yearly`, each with a count of up to 1000. For example, `daily=14`
       keeps the first backup from each of the last 14 days (UTC) that have backups. If an event such as a restore or a
       change of encryption keys occurred on one of those days, the first backup after the event is kept as well. The
-      other tiers work in the same way.
+      other tiers work in the same way. Lower counts delete backups immediately.
 
       These older backups have no change log. Changing `backup_recipients` does not encrypt or re-encrypt them. If
       empty, no additional backups are kept.
@@ -288,7 +288,7 @@ options:
     description: |
       How long the change log is kept, up to 60 days. Every write to etcd reaches the change log in the backup store
       within 10 seconds, so that you can restore any revision within this window. `0` disables the change log, and only
-      full backups are taken.
+      full backups are taken. A shorter window deletes the older log immediately.
   backup_recipients:
     type: string
     default: ""

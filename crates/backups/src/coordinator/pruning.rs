@@ -41,6 +41,11 @@ impl Coordinator {
         let has_changed = self.saved.store.retention != Some(Retention::of(&self.settings));
         if has_changed && self.ready().is_some() && self.now() >= self.jobs.pruning_retry_at {
             self.jobs.pruning_retry_at = self.now() + RETRY_INTERVAL;
+            self.jobs.pruning_follow_up_at = Some(self.now() + self.settings.log_window());
+            self.jobs.is_pruning_due = true;
+        }
+        let now = self.now();
+        if self.jobs.pruning_follow_up_at.take_if(|at| now > *at).is_some() {
             self.jobs.is_pruning_due = true;
         }
         std::mem::take(&mut self.jobs.is_pruning_due)

@@ -501,6 +501,8 @@ fn a_changed_retention_is_applied_without_a_full_backup_until_a_round_completes(
         assert!(coordinator.begin_pruning());
         coordinator.end_pruning();
         assert!(!scene.restarted(&coordinator, 2000).begin_pruning());
+        scene.list(&mut coordinator, 1201 + scene.settings.log_window_s);
+        assert!(coordinator.begin_pruning(), "the last backups have left the window by now");
     }
 }
 
