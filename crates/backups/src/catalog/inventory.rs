@@ -33,7 +33,8 @@ struct Summary {
 impl Inventory {
     /// Sums up a source that is listed completely.
     pub async fn of(store: &Store, mut source: Source) -> Result<Inventory> {
-        let manifests = listing::manifests(store, &source).await?;
+        let mut manifests = listing::manifests(store, &source).await?;
+        manifests.retain(|_, manifest| manifest.manifest_crc32c.is_none_or(|sum| sum == manifest.checksum()));
         let mut all = history::all(&source);
         all.retain(|history| !history.fulls.is_empty());
         let mut histories = Vec::new();

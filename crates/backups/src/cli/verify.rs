@@ -101,7 +101,7 @@ pub(super) async fn run(session: &Session<'_>, given: &Verify) -> Result<Output>
 
 fn suggest_checksums(error: Error) -> Error {
     if matches!(error.downcast_ref(), Some(BadRequest::NoKeyForBackup { .. } | BadRequest::NoKeyForLog)) {
-        return error.context("only --checksums-only works without all private keys");
+        return error.context("a private key is missing (--checksums-only needs none)");
     }
     error
 }

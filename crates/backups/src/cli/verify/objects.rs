@@ -10,6 +10,7 @@ use tokio::task::spawn_blocking;
 use super::Scope;
 use crate::catalog::{Source, batches};
 use crate::cli::failure::{self, is_damage};
+use crate::format::codec::OtherKey;
 use crate::format::names::{Full, Segment};
 use crate::format::segment;
 use crate::progress::Progress;
@@ -151,6 +152,11 @@ impl Checker<'_> {
         let quiet = Reader { progress: &Progress::default(), ..reader };
         let read = quiet.times(&self.source.name, &segment).await;
         quiet.remove(&[segment])?;
+        // Retention keeps the segment that ends at the oldest backup, which no restore reads. It can outlive its key.
+        let is_needed = self.source.fulls().any(|full| full.id.revision < segment.last.revision);
+        if !is_needed && read.as_ref().is_err_and(|error| error.is::<OtherKey>()) {
+            return Ok(Passed::default());
+        }
         read.map(|_| Passed::default())
     }
 }
