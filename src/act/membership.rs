@@ -1,5 +1,7 @@
 //! Changes to the cluster through etcd's API.
 
+use std::time::Duration;
+
 use anyhow::Context as _;
 use etcd_charm_ports::etcd::{self, Client, Credentials, MemberId, Taken};
 use etcd_charm_ports::juju::Tools;
@@ -9,12 +11,15 @@ use etcd_charm_rules::step::Removal;
 use etcd_charm_rules::world::consistency::Planned;
 use etcd_charm_rules::world::orphans::may_retire;
 use etcd_charm_rules::world::restart_safety::removal_needs_lock;
-use etcd_charm_rules::world::{World, quorum};
+use etcd_charm_rules::world::{Health, World, quorum};
 use futures_util::future::join_all;
 
 use super::{StepError, compare_before, restart_lock};
 use crate::observe;
 use crate::servers::Servers;
+
+/// Time for a member to serve a read under a new raft leader.
+const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Changes go through a server with a quorum behind it: this unit's own if it votes, otherwise another's.
 pub(super) async fn cluster(world: &World) -> Result<Client, StepError> {
@@ -167,6 +172,30 @@ pub(super) async fn move_leadership(world: &World, candidates: &[MemberId]) -> R
         Err(error) => return Err(error.into()),
     }
     Ok(())
+}
+
+/// Confirms that the others have a quorum under the raft leader to which this member has just handed over. The metrics
+/// may not show a link that has broken recently, but a read through a member proves its link to the leader.
+pub(super) async fn confirm_successor(world: &World) -> Result<(), StepError> {
+    let Some((own, members)) = world.own_status().zip(world.members()) else { return Ok(()) };
+    let why_needed = |health: &_| quorum::why_not_stop(own.member, members, health, &world.etcd.links);
+    // Some stops are allowed although the others have no quorum, such as in a cluster of two.
+    if world.leadership_successors().is_empty() || why_needed(&world.etcd.health).is_some() {
+        return Ok(());
+    }
+    let others = members
+        .iter()
+        .filter(|member| member.id != own.member && !member.learner && world.is_healthy(member.id));
+    let reads = others.map(async |member| {
+        observe::serves_reads(member, &world.host, NEW_LEADER_TIMEOUT)
+            .await
+            .then_some((member.id, Health::Healthy))
+    });
+    let serving = join_all(reads).await.into_iter().flatten().collect();
+    let Some(why) = why_needed(&serving) else { return Ok(()) };
+    Err(StepError::Retry(format!(
+        "after the transfer of raft leadership, {why}; check the network between them"
+    )))
 }
 
 /// This unit's own server, with or without a quorum.

@@ -1,12 +1,12 @@
 //! Stops this unit's server until an operator resumes it. While the record of that exists, the service's restart rules
 //! keep systemd from starting it, whoever asks.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use etcd_charm_ports::etcd::{Lock, MemberId, Taken};
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::World;
 
-use super::membership::{another, move_leadership};
+use super::membership::{another, confirm_successor, move_leadership};
 use super::{StepError, restart_lock, snap};
 
 /// Takes the restart lock through another member, which stays up.
@@ -18,10 +18,13 @@ pub async fn lock_for_pause(world: &World) -> Result<Lock, StepError> {
 }
 
 /// Transfers raft leadership to one of the candidates, and stops the server.
-pub async fn pause(leader_candidates: &[MemberId], world: &World) -> Result<()> {
+pub async fn pause(leader_candidates: &[MemberId], is_forced: bool, world: &World) -> Result<()> {
     if let Err(error) = move_leadership(world, leader_candidates).await {
         tracing::warn!(%error, "could not transfer raft leadership; etcd will retry the transfer when it \
             stops");
+    }
+    if !is_forced {
+        confirm_successor(world).await.context("the cluster cannot spare this member")?;
     }
     // The record comes first, so that a server is not stopped if it cannot be kept down.
     StateFile::Paused.write_text("")?;

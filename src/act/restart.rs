@@ -19,7 +19,7 @@ use etcd_charm_rules::world::restart_safety::{
 use etcd_charm_rules::world::{Etcd, Health, World};
 
 use super::first_answer::{KeepsExiting, first_answer};
-use super::membership::{another, move_leadership, own};
+use super::membership::{another, confirm_successor, move_leadership, own};
 use super::{StepError, compare_before, restart_lock, warning};
 use crate::observe;
 
@@ -155,7 +155,8 @@ async fn hand_over(world: &World) -> Result<(), StepError> {
             tracing::warn!(%error, "could not transfer raft leadership; the other members will hold an election");
             Ok(())
         }
-        outcome => outcome,
+        Err(error) => Err(error),
+        Ok(()) => confirm_successor(world).await,
     }
 }
 

@@ -25,8 +25,8 @@ pub(super) struct Shown {
 pub async fn with_contacts(mut world: World) -> World {
     let shown = Shown { client: world.host.client_credentials(), peer: member_credentials(&world.host) };
     world.etcd.contacts = Reading::Known(contacts(&world, &shown).await);
-    // The links are read last, because etcd takes five seconds to notice that a peer has gone silent.
     world.etcd.links = super::links_now(&world).await;
+    super::links::drop_stale(&mut world).await;
     if world.members().is_none() && world.host.server.service == Service::Running {
         world.host.server.lifetime.peer_error = super::service::last_peer_error().await;
     }

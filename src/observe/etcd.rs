@@ -158,7 +158,7 @@ async fn knock(
     if host.disk.data == Data::Empty { (OwnServer::Down, None) } else { (OwnServer::Silent(says), refuses) }
 }
 
-fn client(endpoint: &str, credentials: &etcd::Credentials) -> Result<Client, etcd::Error> {
+pub(super) fn client(endpoint: &str, credentials: &etcd::Credentials) -> Result<Client, etcd::Error> {
     Ok(Client::connect(endpoint, credentials)?.with_timeout(PATIENCE))
 }
 
@@ -322,25 +322,6 @@ pub async fn health_now(world: &World) -> BTreeMap<MemberId, Health> {
     let (own_server, client) = knock(&world.host, &Servers::local(&world.host, None), &credentials).await;
     let own = own_server.status().cloned().zip(client);
     Box::pin(answers(&world.etcd.membership, world.cluster(), own, &credentials)).await.0
-}
-
-/// The links that these members report. A member whose metrics cannot be read is left out.
-pub async fn links_of(members: &[&Member], credentials: &etcd::Credentials) -> Links {
-    let asked = members.iter().map(async |member| {
-        let client = client(member.client_urls.first()?, credentials).ok()?;
-        Some((member.id, client.active_peers(member.id).await.ok()??))
-    });
-    Links(join_all(asked).await.into_iter().flatten().collect())
-}
-
-/// The current links of this world's members that have responded.
-pub async fn links_now(world: &World) -> Links {
-    let Some(credentials) = world.host.client_credentials().filter(|_| world.last_known().len() > 1) else {
-        return Links::default();
-    };
-    let responds =
-        |member: &&Member| world.etcd.versions.contains_key(&member.id) || world.is_healthy(member.id);
-    links_of(&Vec::from_iter(world.last_known().iter().filter(responds)), &credentials).await
 }
 
 /// The member that applies a few raft entries first, or the first member if none does. Listing the alarms goes through

@@ -1,6 +1,8 @@
 //! Faults of the connections between members, and between clients and a member.
 
-use crate::sim::{Kind, Model, wait_until};
+use std::time::Duration;
+
+use crate::sim::{Kind, Model, wait_until, wait_within};
 
 /// Takes a healthy unit.
 pub fn a_rejected_client_is_named_but_a_probe_is_not(model: &Model) {
@@ -49,6 +51,7 @@ fn repair(model: &Model, units: &[String]) {
         model.shell(unit, "tc qdisc del dev eth0 root");
     }
     wait_until("all links", || links(model, &units[0]) == "ok");
+    wait_until("all members", || model.action(&units[0], &["health"]).1.is_none());
     model.check_all().settle(3);
 }
 
@@ -65,6 +68,18 @@ fn a_broken_link_keeps_the_third_member_up(model: &Model) {
     }
     let status = model.check(&ends[0]).shown(&ends[0]);
     assert!(status.contains("firewall") && !status.contains("remove-unit"), "{status}");
+    repair(model, &ends[..1]);
+}
+
+/// The metrics do not show the broken link yet.
+fn a_link_that_has_just_broken_keeps_the_third_member_up(model: &Model) {
+    let mut ends = model.units("etcd");
+    let leader = model.raft_leader(&ends);
+    ends.retain(|unit| *unit != leader);
+    drop_packets(model, &ends[0], &format!("match ip dst {}", address(model, &ends[1])));
+    let refusal = model.failing_action(&leader, &["pause"]);
+    assert!(refusal.starts_with("the cluster cannot spare this member: "), "{refusal}");
+    model.etcdctl(&leader, "put still serving");
     repair(model, &ends[..1]);
 }
 
@@ -85,10 +100,21 @@ fn the_printed_command_recovers_from_new_addresses(model: &Model) {
     for (number, unit) in units.iter().enumerate() {
         model.run(&["lab", "set-address", unit, &format!("{}.10{number}", old.rsplit_once('.').unwrap().0)]);
     }
-    model.start_machines(&units).wait_all_blocked("all machines have new addresses");
+    model.start_machines(&units);
+    // Each of the hooks that follow a new address waits for a quorum.
+    model.run(&[
+        "lab",
+        "wait",
+        "etcd",
+        "--message",
+        "all machines have new addresses",
+        "--idle",
+        "--timeout",
+        "15m",
+    ]);
     let mut candidates = units.iter().cycle();
     let mut preview = String::new();
-    wait_until("the unit with the latest data", || {
+    wait_within("the unit with the latest data", Duration::from_mins(15), || {
         preview = model.failing_action(candidates.next().unwrap(), &["recover-quorum"]);
         preview.contains("this unit has the latest data")
     });
@@ -103,6 +129,7 @@ fn network_faults_are_named(kind: Kind) {
     let model = Model::new(kind);
     model.deploy_etcd_with(3, &["--config", "certificate_authority=internal"]);
     model.settle(3);
+    a_link_that_has_just_broken_keeps_the_third_member_up(&model);
     a_broken_link_keeps_the_third_member_up(&model);
     a_firewall_for_new_connections_is_found_before_a_stop(&model);
     the_printed_command_recovers_from_new_addresses(&model);

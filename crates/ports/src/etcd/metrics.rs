@@ -89,6 +89,13 @@ impl Client {
         Ok(active_peers(&self.metrics().await?, member))
     }
 
+    /// The size of all raft messages that this server has received from a member since it started.
+    pub async fn bytes_received_from(&self, sender: MemberId) -> Result<u64> {
+        let series = format!("etcd_network_peer_received_bytes_total{{From=\"{sender}\"}}");
+        // etcd creates the series with the first message.
+        Ok(value(&self.metrics().await?, &series).unwrap_or(0.0) as u64)
+    }
+
     /// Counts the leases, for which etcd has no metric.
     pub async fn lease_count(&self) -> Result<usize> {
         Ok(self.call("lease list", async |mut client| client.leases().await).await?.leases().len())
