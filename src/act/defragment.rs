@@ -19,6 +19,7 @@ use super::membership::{another, own};
 use super::other_voters::{self, while_all_serve};
 use super::restart::{serve_again, under_restart_lock};
 use super::{StepError, preload, snap};
+use crate::observe;
 use crate::servers::ClusterLock;
 
 /// Time for a member to catch up with the writes that it missed.
@@ -105,7 +106,7 @@ pub(super) async fn rewrite_database(world: &World) -> Result<(), StepError> {
         defragment(&world.member_name(), &own(world).await?, status.db_size_bytes).await?;
         Ok(())
     };
-    if !world.etcd.is_all_well() || why_not_restart(world).is_some() {
+    if !world.etcd.is_all_well() || why_not_restart(&observe::with_contacts(world.clone()).await).is_some() {
         return rewrite().await;
     }
     match under_restart_lock(world, &rewrite).await {

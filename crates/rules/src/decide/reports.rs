@@ -6,7 +6,7 @@ mod collector;
 pub mod diagnosis;
 pub(crate) mod housekeeping;
 pub mod last_status;
-mod link_faults;
+pub(crate) mod link_faults;
 pub(crate) mod monitor;
 pub mod monitoring;
 pub(crate) mod nagios_checks;

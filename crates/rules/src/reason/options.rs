@@ -51,6 +51,13 @@ reasons! {
             the status says what prevents the restart, for example that the cluster is not responding.",
         remedy: "No action is needed. If the status persists, check that unit, or fix the cause given in the \
             status.";
+    RestartNeedsLink { fault: Advice }
+        Blocked: "Cannot restart etcd: {fault}",
+        short: "Cannot restart etcd, because members cannot connect to each other",
+        next: "check the firewall, or run the health action",
+        meaning: "etcd is serving, but a restart could cost the quorum, or leave this member unable to return.",
+        remedy: "[Repair the connection](../how-to/connection-problems.md#members-cannot-reach-each-other). The \
+            next hook will retry.";
     PortsSwapped { port: u16 = "2379" }
         Blocked: "management_port: {port} is still the client port: set port to an unused port first",
         meaning: "The client port and the peer port cannot be swapped in a single change.",

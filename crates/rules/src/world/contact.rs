@@ -7,6 +7,7 @@ use std::fmt;
 use etcd_charm_ports::etcd::{PortAnswer, host_of, port_of, url};
 
 use super::World;
+use crate::step::StepKind;
 
 /// Where to try a unit or a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -140,7 +141,8 @@ impl World {
     pub fn needs_contacts(&self) -> bool {
         let awaits_successor = self.event.is_leaving()
             && self.units_without_voter().any(|unit| !self.peers.leaving.contains(unit));
-        !self.etcd.is_all_well() || awaits_successor || self.is_peer_moving()
+        let is_restart_stuck = self.attempts.failed(StepKind::RestartService).is_some();
+        !self.etcd.is_all_well() || is_restart_stuck || awaits_successor || self.is_peer_moving()
     }
 
     /// A full database grants no lock, so only its ports tell whether such a member is down or being worked on.

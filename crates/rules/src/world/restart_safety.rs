@@ -95,7 +95,7 @@ pub fn why_no_reconnect(w: &World) -> Option<String> {
     let closed = w.closed_peer_ports();
     let ClosedPeerPort { member, port } = closed.first()?;
     Some(format!(
-        "this member could not reconnect, because port {port} of {} is blocked",
+        "this member would be unable to reconnect, because port {port} of {} is blocked",
         name_and_address(member)
     ))
 }

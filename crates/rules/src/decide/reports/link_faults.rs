@@ -1,9 +1,12 @@
-//! The connections between running members that fail, for `health` and `checkup`. The cluster may serve in spite of
+//! The connections between running members that fail, for reports and statuses. The cluster may serve in spite of
 //! them, but it tolerates fewer failures.
+
+use std::collections::BTreeSet;
 
 use etcd_charm_ports::etcd::Member;
 
 use crate::decide::wording::voters;
+use crate::reason::{OptionReason, Reason};
 use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::world::World;
 use crate::world::naming::unit_or_name;
@@ -11,6 +14,11 @@ use crate::world::naming::unit_or_name;
 /// The world must have its contacts.
 pub(super) fn all(w: &World) -> Vec<Advice> {
     broken_links(w).into_iter().chain(closed_ports(w)).collect()
+}
+
+/// The status of a restart that waits in vain for such a connection.
+pub(crate) fn restart_blocker(w: &World) -> Option<Reason> {
+    Some(OptionReason::RestartNeedsLink { fault: all(w).into_iter().next()? }.into())
 }
 
 fn broken_links(w: &World) -> Option<Advice> {
@@ -28,10 +36,11 @@ fn broken_links(w: &World) -> Option<Advice> {
 fn closed_ports(w: &World) -> Option<Advice> {
     let closed = w.closed_peer_ports();
     let port = closed.first()?.port;
-    let units = joined(closed.iter().map(|closed| unit_or_name(w, closed.member)), " and ");
+    let units =
+        joined(BTreeSet::from_iter(closed.iter().map(|closed| unit_or_name(w, closed.member))), " and ");
     let own = &w.unit;
     Some(advise!(
-        "{own} cannot open a connection to the peer port of {units}, so it could not reconnect after a restart; {}",
+        "{own} cannot open a connection to the peer port of {units}, so it would be unable to reconnect after a restart; {}",
         Remedy::OpenPorts(vec![port])
     ))
 }

@@ -12,6 +12,7 @@ use etcd_charm_ports::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 
 use super::ports::{self, Ports, peer_url};
 use super::{addresses, fallback, metrics, starting, tuning};
+use crate::decide::reports::link_faults;
 use crate::decide::versions::{outdated, v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
 use crate::options::{EnableV2, INSECURE_PORT, Options};
@@ -108,7 +109,9 @@ pub(crate) fn next(w: &World) -> Option<Next> {
             let waits = || {
                 wording::with_joiner(w, OptionReason::AwaitsRestart { refusal: refusal.to_owned() }.into())
             };
-            Some(Next::Done(wording::sick_members(w).unwrap_or_else(waits)))
+            Some(Next::Done(
+                wording::sick_members(w).or_else(|| link_faults::restart_blocker(w)).unwrap_or_else(waits),
+            ))
         }
         None => Some(Next::Do(Step::RestartService)),
     }

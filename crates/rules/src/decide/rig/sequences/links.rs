@@ -162,3 +162,16 @@ fn a_removed_member_that_is_cut_off_from_the_last_voter_has_a_way_out() {
     let ops = [Op::BreakLink(0, 2, Dropped::Everything), Op::RemoveUnit(1), Op::RemoveUnit(2)];
     assert_eq!(super::play(3, &ops), Ok(()));
 }
+
+#[test]
+fn a_restart_that_waits_for_a_link_says_so() {
+    let mut model = deployed(3);
+    model.break_link([1, 2], Dropped::PeerPort);
+    model.heartbeat_ms += 10;
+    model.hook(0);
+    let told = super::told(&model.units[&0]);
+    assert!(
+        told.contains("blocked Cannot restart etcd: there is no connection between etcd/1 and etcd/2"),
+        "{told}"
+    );
+}
