@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use etcd_charm_ports::juju::Proxies;
+use etcd_charm_ports::juju::{Proxies, one_line};
 use etcd_charm_ports::network;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Proxy, Url, redirect};
@@ -29,6 +29,8 @@ pub(super) const LOCKED: Phrase = Phrase::same(
 const BUSY: [&str; 5] =
     ["SlowDown", "ServerBusy", "ServiceUnavailable", "InternalError", "OperationTimedOut"];
 
+/// A store's own error message is cut after this many bytes.
+const MESSAGE_BYTES_MAX: usize = 120;
 const CONNECTING: Duration = Duration::from_secs(5);
 
 /// What an operator should do about the errors of one kind of store.
@@ -91,7 +93,7 @@ impl Route {
             address += &format!(" through the proxy {host}:{port}");
         }
         let what = match (first_line(cause, "Code"), first_line(cause, "Message")) {
-            (Some(code), Some(message)) => format!("{message:.100} ({code})"),
+            (Some(code), Some(message)) => format!("{} ({code})", one_line(message, MESSAGE_BYTES_MAX)),
             _ => cause.to_owned(),
         };
         format!("{address} ({}): {what}", self.remedy(failure).of(front))

@@ -64,7 +64,7 @@ reasons! {
         remedy: "Repair the certificate provider, or [switch to another \
             CA](../how-to/certificates.md#switch-to-another-ca). etcd will then recover automatically.";
     ClockBehind
-        Blocked: "This unit's clock seems far behind, because a CA is not valid yet by it: check the clock",
+        Blocked: "This unit's clock seems far behind, because a CA appears to be from the future: check the clock",
         meaning: "The other members have not reported the same, so the charm keeps its CAs.",
         remedy: "Correct the clock. If it is right, the CA was created with a wrong clock, and the leader will \
             replace it once a majority of the members has run a hook.";

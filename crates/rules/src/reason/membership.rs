@@ -138,7 +138,7 @@ reasons! {
         remedy: "No action is needed.";
     StillNeeded { why: Advice }
         Waiting: "Leaving: {why}",
-        short: "Leaving: the cluster still needs this unit's member or its data",
+        short: "Leaving: this unit's member cannot be removed safely yet",
         meaning: "The other members need this member for a quorum, too few of the remaining units have \
             joined, or clients know only the addresses of departing members. \
             `etcd/1 holds the lock` means that the named unit is restarting or upgrading. This unit \

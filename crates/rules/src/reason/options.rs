@@ -18,8 +18,7 @@ reasons! {
         remedy: "Set a value that [the option](options.md) accepts.";
     NotWritten { why: String = "cannot write /var/snap/etcd/common/etcd.conf.yml: …" }
         Blocked: "{why}; the next hook will retry",
-        short: "cannot write etcd's configuration file",
-        next: "check the disk, or run the health action",
+        short: "{why}" | "etcd's new configuration cannot be applied",
         meaning: "The charm could not update etcd's configuration, so the changed option has no effect yet. \
             etcd runs as before. `cannot listen on …; set another port, …` means that another program is \
             using the port.",

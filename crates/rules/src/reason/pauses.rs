@@ -12,6 +12,7 @@ reasons! {
     Paused { unit: UnitName = "etcd/1", remedy: Advice = "juju run etcd/1 resume" }
         Maintenance: "{unit} is paused; to start its member again: {remedy}",
         short: "{unit} is paused",
+        next: "{remedy}",
         meaning: "The `pause` action or an Ubuntu upgrade has stopped this member, and it stays stopped \
             until it is resumed.",
         remedy: "[Resume the unit](../how-to/reboot.md) when the work on its machine is done.";
@@ -24,6 +25,7 @@ reasons! {
     NoQuorum { unit: UnitName = "etcd/1", remedy: Advice = "juju run etcd/1 resume" }
         Blocked: "UnHealthy: no quorum while {unit} is paused; {remedy}",
         short: "UnHealthy: no quorum while {unit} is paused",
+        next: "resume it, or run the health action",
         meaning: "A pause was forced, or another member failed during the pause. The cluster cannot serve \
             writes or linearizable reads.",
         remedy: "Resume the paused unit, which still has its data. If its machine is unreachable, the status \
