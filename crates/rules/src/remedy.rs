@@ -26,6 +26,8 @@ pub enum Remedy {
     CheckSpeed(String),
     #[display("check the network and the firewalls between them")]
     CheckLink,
+    #[display("check the machine of {_0}")]
+    CheckMachine(String),
     #[display("start its machine if it is off")]
     StartMachine(UnitName),
     #[display("juju run {_0} resume")]

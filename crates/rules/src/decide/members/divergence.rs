@@ -90,8 +90,12 @@ fn choice(w: &World) -> Advice {
 fn about_missing(w: &World) -> Advice {
     let (running, missing): (Vec<&Member>, Vec<&Member>) =
         voters(w.last_known()).partition(|member| w.is_healthy(member.id));
-    let missing = joined(missing.iter().map(|member| unit_of(w, member)), " and ");
-    let bring_back = advise!("bring all members back first ({})", Remedy::SeeStatus(missing));
+    let checks = missing.into_iter().map(|member| {
+        let unit = unit_of(w, member);
+        let is_down = w.contact(&member.name).is_some_and(|contact| !contact.is_there());
+        Advice::from(if is_down { Remedy::CheckMachine(unit) } else { Remedy::SeeStatus(unit) })
+    });
+    let bring_back = advise!("bring all members back first ({})", Advice::list(checks));
     let is_cleared = |member: &Member| w.etcd.divergence.as_ref().is_some_and(|it| it.clears(member.id));
     let suspects = running.into_iter().filter(|member| !is_cleared(member));
     let compactions = Advice::list(suspects.map(|member| Remedy::Compact(unit_of(w, member)).into()));

@@ -115,7 +115,9 @@ impl Model {
         match remedy {
             _ if stake == Stake::Nothing && is_costly(remedy) => false,
             // The operator reads every status anyway. That of a machine that is off says that its agent is lost.
-            Remedy::SeeStatus(unit) => self.named(unit).is_some_and(|unit| self.start_machine(unit)),
+            Remedy::SeeStatus(unit) | Remedy::CheckMachine(unit) => {
+                self.named(unit).is_some_and(|unit| self.start_machine(unit))
+            }
             Remedy::StartMachine(unit) => self.start_machine(unit.number()),
             Remedy::SeeLog { unit, .. } => self.fix_logged_cause(unit.number()),
             Remedy::CheckFirewall(unit) => self.named(unit).is_some_and(|unit| self.open_firewall(unit)),
