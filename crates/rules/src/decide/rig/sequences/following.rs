@@ -60,6 +60,11 @@ fn is_costly(remedy: &Remedy) -> bool {
     )
 }
 
+fn advice_in_table(reason: &Reason) -> Vec<Advice> {
+    let table = reason.status().in_table();
+    reason.advice().into_iter().filter(|advice| table.contains(&advice.to_string())).cloned().collect()
+}
+
 impl Model {
     /// The problems with which the `health` action opens on this unit, if its agent runs.
     fn health_opening(&self, number: Machine) -> Vec<Advice> {
@@ -74,10 +79,13 @@ impl Model {
     /// The remedies in the last answer, and in the opening of `health` on the units that are not active.
     pub fn printed(&self) -> Vec<Printed> {
         let mut all = Vec::from_iter(self.answer.iter().map(|answer| (answer.unit, answer.advice.clone())));
-        for unit in self.units.values() {
-            if unit.told.as_ref().is_some_and(|reason| reason.kind() != StatusKind::Active) {
-                all.extend(self.health_opening(unit.number).into_iter().map(|advice| (unit.number, advice)));
-            }
+        for unit in self.units.values().filter(|unit| unit.is_up()) {
+            let Some(told) = unit.told.as_ref().filter(|told| told.kind() != StatusKind::Active) else {
+                continue;
+            };
+            // Juju runs no action on a machine that is being upgraded, so the table has to show the remedy.
+            let read = if unit.is_held { advice_in_table(told) } else { self.health_opening(unit.number) };
+            all.extend(read.into_iter().map(|advice| (unit.number, advice)));
         }
         let mut printed = Vec::new();
         for (on, advice) in all {
