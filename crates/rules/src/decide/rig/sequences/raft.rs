@@ -133,6 +133,9 @@ impl Servers {
             return Err("not the raft leader".into());
         }
         self.leaders.insert(line, to);
+        if self.broken_link.is_some() {
+            self.settle();
+        }
         Ok(())
     }
 
@@ -244,6 +247,10 @@ impl Servers {
         (server.runs, server.is_starting, server.answers) = (false, false, false);
         server.failed_check = false;
         server.lose_deleted_files();
+        // A member that was cut off from the stopped raft leader catches up with the next one.
+        if self.broken_link.is_some() {
+            self.settle();
+        }
     }
 
     /// The data of the only member of a new cluster, with these writes.
