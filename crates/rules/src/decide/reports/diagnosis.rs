@@ -5,7 +5,7 @@
 use etcd_charm_ports::juju::StatusKind;
 
 use super::{link_faults, status, warnings};
-use crate::decide::data::deleted;
+use crate::decide::data::{deleted, ownership};
 use crate::decide::disasters::restoring;
 use crate::decide::server::defragmentation;
 use crate::decide::wording::{sick_members, trouble};
@@ -70,7 +70,9 @@ impl Diagnosis {
 /// A hook that ends early may not mention the unhealthy members, which are why the action fails.
 fn with_sick_members(w: &World, reason: Reason) -> Reason {
     let is_expected = defragmentation::stopped_unit(w).is_some() || restoring::under_way(w).is_some();
-    if is_expected || w.own_status().is_none() || reason.is_unhealthy() {
+    // In these states the unit's own status already explains why its member does not serve.
+    let is_explained = w.own_status().is_none() || ownership::foreign(w).is_some();
+    if is_expected || is_explained || reason.is_unhealthy() {
         return reason;
     }
     match sick_members(w) {
