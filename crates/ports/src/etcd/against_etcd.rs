@@ -156,15 +156,26 @@ fn a_learner_is_added_started_promoted_and_removed() {
     });
 }
 
+/// Raft silently drops a membership change that follows another too closely, and the request then times out.
+async fn refusal_to_add(server: &Server, peer_url: &str) -> Error {
+    let ask = || async {
+        match server.client.add_learner(peer_url).await.unwrap_err() {
+            dropped @ Error::TimedOut(..) => Err(dropped),
+            refusal => Ok(refusal),
+        }
+    };
+    eventually(ask).await.unwrap()
+}
+
 async fn refusals_while_a_learner_waits(first: &Server, learner: MemberId, peer_url: &str) {
-    let another = first.client.add_learner(&free_url()).await.unwrap_err();
+    let another = refusal_to_add(first, &free_url()).await;
     assert!(matches!(another, Error::TooManyLearners), "{another:?}");
-    let same = first.client.add_learner(peer_url).await.unwrap_err();
+    let same = refusal_to_add(first, peer_url).await;
     assert!(matches!(same, Error::PeerUrlExists | Error::MemberIdExists), "{same:?}");
     let early = first.client.promote(learner).await.unwrap_err();
     assert!(matches!(early, Error::NotInSync), "{early:?}");
     let unknown = MemberId(0xdead);
-    for outcome in [first.client.promote(unknown).await, first.client.remove(unknown).await] {
+    for outcome in [first.client.promote(unknown).await, eventually(|| first.client.remove(unknown)).await] {
         assert!(matches!(outcome, Err(Error::MemberNotFound)), "{outcome:?}");
     }
 }
@@ -180,12 +191,14 @@ async fn leadership_moves(first: &Server, second: &Server, id: MemberId) {
 }
 
 async fn peer_urls_are_checked(first: &Server, second: &Server, id: MemberId) {
-    let taken = first.client.update_peer_urls(id, &[first.peer_url().to_owned()]).await.unwrap_err();
+    let taken_urls = [first.peer_url().to_owned()];
+    let taken = eventually(|| first.client.update_peer_urls(id, &taken_urls)).await.unwrap_err();
     assert!(matches!(taken, Error::PeerUrlExists), "{taken:?}");
     for urls in [vec!["127.0.0.1:2380".to_owned()], vec![]] {
         assert!(matches!(first.client.update_peer_urls(id, &urls).await, Err(Error::NotAUrl { .. })));
     }
-    first.client.update_peer_urls(id, &[second.peer_url().to_owned()]).await.unwrap();
+    let own_urls = [second.peer_url().to_owned()];
+    eventually(|| first.client.update_peer_urls(id, &own_urls)).await.unwrap();
 }
 
 #[tokio::test]
