@@ -13,7 +13,7 @@ use etcd_charm_rules::decide::disasters::manual_restore;
 use etcd_charm_rules::decide::reports::diagnosis::Diagnosis;
 use etcd_charm_rules::decide::server::defragmentation;
 use etcd_charm_rules::reason::Warning;
-use etcd_charm_rules::world::{Etcd, Health, Membership, World};
+use etcd_charm_rules::world::{Health, Membership, World};
 
 use self::unit_status::UnitStatus;
 use super::call::{Call, Seen};
@@ -171,17 +171,13 @@ fn why_unhealthy(look: &Local) -> Option<String> {
 
 /// Whether the only members that are down were stopped on purpose, which an active status already shows.
 fn is_planned(world: &World) -> bool {
-    let is_in_maintenance = defragmentation::stopped_unit(world).is_some() && world.etcd.has_no_alarms();
-    is_in_maintenance || lacks_only_paused(&world.etcd, world)
+    world.etcd.has_no_alarms() && (defragmentation::stopped_unit(world).is_some() || lacks_only_paused(world))
 }
 
-/// Whether nothing is wrong but other units' pauses, which the status already shows.
-fn lacks_only_paused(etcd: &Etcd, world: &World) -> bool {
-    let Membership::Confirmed(members) = &etcd.membership else { return false };
-    let mut sick = members.iter().filter(|member| etcd.health.get(&member.id) != Some(&Health::Healthy));
-    world.awaited_pause().is_some()
-        && etcd.has_no_alarms()
-        && sick.all(|member| world.is_member_paused(member))
+fn lacks_only_paused(world: &World) -> bool {
+    let Some(members) = world.members() else { return false };
+    let mut sick = members.iter().filter(|member| !world.is_healthy(member.id));
+    world.awaited_pause().is_some() && sick.all(|member| world.is_member_paused(member))
 }
 
 #[cfg(test)]
@@ -195,11 +191,11 @@ mod tests {
         let down = Health::Unhealthy("unreachable".into());
         let mut w = settled(0, &three());
         w.etcd.health.insert(member(1, false).id, down.clone());
-        assert!(!lacks_only_paused(&w.etcd, &w));
+        assert!(!is_planned(&w));
         w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.is_paused = true;
-        assert!(lacks_only_paused(&w.etcd, &w));
+        assert!(is_planned(&w));
         w.etcd.health.insert(member(2, false).id, down);
-        assert!(!lacks_only_paused(&w.etcd, &w));
+        assert!(!is_planned(&w));
     }
 
     #[test]
