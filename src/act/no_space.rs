@@ -88,11 +88,8 @@ async fn confirm_alarms(client: &Client) -> Result<Vec<Alarm>, StepError> {
 
 async fn log_usage(world: &World) {
     let lists = usage::with_history(&world.host, USAGE_TIMEOUT).await;
-    tracing::warn!("the database was full; largest prefixes: {}", lists.largest_prefixes.replace('\n', "; "));
-    tracing::warn!(
-        "the database was full; most revised keys: {}",
-        lists.most_revised_keys.replace('\n', "; ")
-    );
+    tracing::warn!("the database was full; largest prefixes: {}", lists.largest_prefixes.join("; "));
+    tracing::warn!("the database was full; most revised keys: {}", lists.most_revised_keys.join("; "));
 }
 
 fn save(record: &NoSpaceRecord) -> anyhow::Result<()> {

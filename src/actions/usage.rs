@@ -16,12 +16,15 @@ pub(super) async fn with_history(host: &Host, timeout: Duration, tools: &Tools) 
     let lists = usage::with_history(host, timeout).await;
     grouped(
         "usage",
-        [("largest-prefixes", lists.largest_prefixes), ("most-revised-keys", lists.most_revised_keys)],
+        [
+            ("largest-prefixes", lists.largest_prefixes.join("\n")),
+            ("most-revised-keys", lists.most_revised_keys.join("\n")),
+        ],
     )
 }
 
 /// The largest prefixes of a database that has just been compacted.
 pub(super) async fn live_prefixes(host: &Host, timeout: Duration, tools: &Tools) -> String {
     tools.progress(PROGRESS).await;
-    usage::live_prefixes(host, timeout).await
+    usage::live_prefixes(host, timeout).await.join("\n")
 }

@@ -11,10 +11,10 @@ const ENTRIES_SHOWN: usize = 10;
 /// The scan watches its own timeout, but cannot do so while a read hangs.
 const HUNG_READ_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Two lists with one entry per line. Both count earlier revisions too.
+/// Both lists count earlier revisions too.
 pub(crate) struct UsageLists {
-    pub largest_prefixes: String,
-    pub most_revised_keys: String,
+    pub largest_prefixes: Vec<String>,
+    pub most_revised_keys: Vec<String>,
 }
 
 pub(crate) async fn with_history(host: &Host, timeout: Duration) -> UsageLists {
@@ -28,7 +28,7 @@ pub(crate) async fn with_history(host: &Host, timeout: Duration) -> UsageLists {
 }
 
 /// The largest prefixes of a database that has just been compacted, and so has one revision of each key.
-pub(crate) async fn live_prefixes(host: &Host, timeout: Duration) -> String {
+pub(crate) async fn live_prefixes(host: &Host, timeout: Duration) -> Vec<String> {
     match scan(host, timeout).await {
         Ok(usage) => lines(&usage.largest_prefixes, "keys", &usage),
         Err(error) => unknown(&error),
@@ -42,11 +42,11 @@ async fn scan(host: &Host, timeout: Duration) -> Result<Usage> {
     scanned.ok().context("the disk is not responding")??.context("cannot read this unit's database")
 }
 
-fn unknown(error: &anyhow::Error) -> String {
-    format!("unknown: {error:#}")
+fn unknown(error: &anyhow::Error) -> Vec<String> {
+    vec![format!("unknown: {error:#}")]
 }
 
-fn lines(entries: &[(String, Share)], counted: &str, usage: &Usage) -> String {
+fn lines(entries: &[(String, Share)], counted: &str, usage: &Usage) -> Vec<String> {
     let mut lines = Vec::new();
     for (name, Share { bytes, records }) in entries {
         let name = if name.is_empty() { "(no prefix)" } else { name };
@@ -59,7 +59,7 @@ fn lines(entries: &[(String, Share)], counted: &str, usage: &Usage) -> String {
             "the oldest {counted} are not counted: the database file could not be read to the end {when}"
         ));
     }
-    if lines.is_empty() { "none".to_owned() } else { lines.join("\n") }
+    if lines.is_empty() { vec!["none".to_owned()] } else { lines }
 }
 
 fn size(bytes: u64) -> String {
