@@ -122,10 +122,7 @@ impl Cluster {
     /// The member among `candidates` that should become the raft leader.
     pub async fn next_leader(&self, candidates: &[&Member]) -> Option<MemberId> {
         let links = observe::links_of(candidates, &self.credentials).await;
-        let reach = |member: &&Member| links.reach(member.id, candidates);
-        let widest = candidates.iter().map(reach).max()?;
-        let best = Vec::from_iter(candidates.iter().copied().filter(|member| reach(member) == widest));
-        observe::fastest(&best, &self.credentials).await
+        observe::fastest(&links.best_connected(candidates), &self.credentials).await
     }
 
     /// Why the links do not allow these healthy members to be taken out of service in turn.
