@@ -545,8 +545,9 @@ restart:
       type: boolean
       default: false
       description: |
-        Set to true to defragment the member's database while it is stopped. Clients use the other members meanwhile, so
-        their requests do not wait. This needs a healthy cluster of three or more members, and no alarm.
+        Set to true to defragment the member's database after the restart. The member refuses clients meanwhile, so they
+        use the other members and do not wait. This needs the `nftables` package, a healthy cluster of three or more
+        members, and no alarm.
   additionalProperties: false
 retry-change:
   description: |

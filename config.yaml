@@ -185,8 +185,9 @@ options:
       The schedule for automatic defragmentation, as a cron expression or a systemd calendar expression in UTC, such as
       `Sun 03:00`. Within an hour after each scheduled time, the charm defragments each member whose database file is at
       least 100 MiB and at least 45% unused. Members are defragmented one at a time, with the raft leader last, and only
-      if the cluster is healthy and has more than one member. With three or more members, each one is stopped meanwhile,
-      so that clients use the others. If empty, members are defragmented automatically only to end a NOSPACE alarm.
+      if the cluster is healthy and has more than one member. Each member refuses clients meanwhile, so that they use the
+      others; this needs the `nftables` package. If empty, members are defragmented automatically only to end a NOSPACE
+      alarm.
 
       Setting this option also lets the charm compact a Kubernetes database during a NOSPACE alarm, at any time.
   enable_v2:

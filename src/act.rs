@@ -8,6 +8,7 @@ mod comparing;
 mod config_change;
 mod defragment;
 mod download;
+mod drain;
 mod fence;
 mod files;
 mod first_answer;

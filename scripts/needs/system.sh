@@ -39,6 +39,7 @@ has() {
         iproute2) in_system ip ss ;;
         libc6-dev) cc -E - <<<'#include <stdio.h>' >/dev/null ;;
         libprotobuf-dev) protoc --descriptor_set_out=/dev/null google/protobuf/descriptor.proto ;;
+        nftables) in_system nft ;;
         procps) in_system pkill ;;
         protobuf-compiler) hash protoc ;;
         python3-venv) python3 -c 'import ensurepip' ;;
@@ -60,6 +61,7 @@ purpose_of() {
         iproute2) echo "ip and ss" ;;
         libc6-dev) echo "the C library's headers" ;;
         libprotobuf-dev) echo "protoc's own .proto files" ;;
+        nftables) echo nft ;;
         procps) echo pkill ;;
         protobuf-compiler) echo protoc ;;
         python3-venv) echo "Python's module venv" ;;

@@ -1,10 +1,9 @@
-//! Defragments one member, online or while its server is stopped. Either way it serves nothing meanwhile.
+//! Defragments one member, which serves nothing meanwhile but keeps voting and receiving writes.
 
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use etcd_charm_backups::snapshot::offline_defrag;
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{Client, Error, MemberStatus, Taken, patience};
 use etcd_charm_ports::host::{self, disk, files, record};
@@ -16,21 +15,19 @@ use etcd_charm_rules::world::restart_safety::{may_hold_lock, why_not_restart};
 use etcd_charm_rules::world::{World, room};
 
 use super::membership::{another, own};
-use super::other_voters::{self, while_all_serve};
-use super::restart::{serve_again, under_restart_lock};
-use super::{StepError, preload, snap};
+use super::restart::{serve_again, under_restart_lock, while_running};
+use super::{StepError, drain, other_voters};
 use crate::observe;
 use crate::servers::ClusterLock;
 
 /// Time for a member to catch up with the writes that it missed.
 const CATCH_UP: Duration = Duration::from_secs(60);
 pub(crate) const LOOK_FIRST: &str = "run the health action, and retry once all members are healthy";
-/// Has the time until which the Nagios checks in `templates/` expect the server to be down (Unix time, in seconds).
+/// Has the time until which the Nagios checks in `templates/` expect no response from the server (Unix time, in seconds).
 const PLANNED_STOP_FILE: &str = "/run/etcd-charm.planned-stop";
 const ABANDONED: &str = "another member stopped serving, so the defragmentation was abandoned";
 const INTERRUPTED: &str = "the attempt was interrupted";
-const TOO_MANY_WRITES: &str = "the member missed too many writes, and received the raft leader's fragmented database; \
-    choose a quieter time, or run the defrag action, which delays clients";
+const STILL_FRAGMENTED: &str = "the file is fragmented again; choose a quieter time";
 
 /// Defragments this unit's member, and records the outcome.
 pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Tools) -> Result<(), StepError> {
@@ -40,8 +37,17 @@ pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Too
         let progress = Reason::in_progress(Step::Defragment(mode).to_string());
         tools.status_set(&progress.status()).await.context("cannot set the status")?;
         attempt.started_s = Some(clock::now_s());
+        attempt.drain_failure = None;
         attempt.save_with(Some(INTERRUPTED.to_owned()))?;
-        shrink(mode, world, status).await
+        in_planned_stop(status, async {
+            if mode == Defragmentation::AfterRestart {
+                restart(world).await?;
+            }
+            let drained = Box::pin(drain::without_clients(world, shrink(world))).await;
+            attempt.drain_failure = drained.failure;
+            drained.result
+        })
+        .await
     })
     .await;
     if !matches!(outcome, Err(StepError::Retry(_)))
@@ -60,11 +66,7 @@ async fn under_locks(
     work: impl AsyncFnOnce(&MemberStatus) -> Result<(), StepError>,
 ) -> Result<(), StepError> {
     let status = world.own_voter().context("this unit's member is not responding")?;
-    let data = Path::new(&world.host.disk.place.data);
-    offline_defrag::remove_leftovers(data)?;
-    if let Some(why) = why_no_room_to_defragment(mode, data, status) {
-        return Err(StepError::Failed(why));
-    }
+    check_disk_space(world, status)?;
     let client = another(world).await?;
     let may_hold = |name: &str| may_hold_lock(world, name);
     let maintenance = match ClusterLock::Maintenance.try_take(&client, &world.unit, may_hold).await? {
@@ -74,7 +76,11 @@ async fn under_locks(
     let outcome = async {
         let saving = || StepError::Retry("a snapshot of this member is being saved".to_owned());
         let database = client.lock_database(status).await?.ok_or_else(saving)?;
-        let outcome = under_restart_lock(world, async || work(status).await).await;
+        let work = async || Box::pin(work(status)).await;
+        let outcome = match mode {
+            Defragmentation::Drained => while_running(world, work).await,
+            Defragmentation::AfterRestart => under_restart_lock(world, work).await,
+        };
         database.release().await;
         outcome
     }
@@ -88,7 +94,9 @@ async fn under_locks(
 pub(super) async fn rewrite_database(world: &World) -> Result<(), StepError> {
     let status = world.own_voter().context("this unit's member is not responding")?;
     let place = &world.host.disk.place;
-    if let Some(why) = why_no_room_to_defragment(Defragmentation::Online, Path::new(&place.data), status) {
+    if let Some(why) =
+        why_no_room_to_defragment(room::DEFRAGMENTATION_SPARE_BYTES, Path::new(&place.data), status)
+    {
         return Err(StepError::Failed(why));
     }
     // Many versions of etcd crash if they cannot create the new file.
@@ -109,11 +117,7 @@ pub(super) async fn rewrite_database(world: &World) -> Result<(), StepError> {
     if !world.etcd.is_all_well() || why_not_restart(&observe::with_contacts(world.clone()).await).is_some() {
         return rewrite().await;
     }
-    match under_restart_lock(world, &rewrite).await {
-        // The server keeps running, so etcd's startup check is no reason to leave the database unlinked.
-        Err(StepError::Diverged(_)) => rewrite().await,
-        outcome => outcome,
-    }
+    while_running(world, rewrite).await
 }
 
 /// A member may have been added while this unit waited for the locks.
@@ -126,65 +130,50 @@ async fn confirm_members(world: &World) -> Result<(), StepError> {
     Ok(())
 }
 
-async fn shrink(mode: Defragmentation, world: &World, status: &MemberStatus) -> Result<(), StepError> {
-    let after = match mode {
-        Defragmentation::Online => {
-            defragment(&world.member_name(), &own(world).await?, status.db_size_bytes).await?
-        }
-        Defragmentation::Offline => in_planned_stop(world, status).await?,
-    };
-    tracing::info!(before_bytes = status.db_size_bytes, after_bytes = after, "defragmented");
-    Ok(())
-}
-
-/// Keeps Nagios quiet for as long as the defragmentation and the start may take. Returns the new size.
-async fn in_planned_stop(world: &World, before: &MemberStatus) -> Result<i64, StepError> {
-    let deadline_s = clock::now_s() + 2 * patience(before.db_size_bytes).as_secs();
+/// Keeps Nagios quiet for as long as a restart and a defragmentation may take.
+async fn in_planned_stop(
+    status: &MemberStatus,
+    work: impl Future<Output = Result<(), StepError>>,
+) -> Result<(), StepError> {
+    let deadline_s = clock::now_s() + 2 * patience(status.db_size_bytes).as_secs();
     record::write_file(PLANNED_STOP_FILE, deadline_s.to_string(), 0o644)?;
-    let outcome = while_stopped(world, before).await;
+    let outcome = work.await;
     record::remove(PLANNED_STOP_FILE)?;
     outcome
 }
 
-/// Returns the new size. The service stays enabled and the database is whole at all times, so after an interruption
-/// the next boot or hook simply starts the server.
-async fn while_stopped(world: &World, before: &MemberStatus) -> Result<i64, StepError> {
-    let data = Path::new(&world.host.disk.place.data);
-    let stop = async || host::etcd_service().stop().await.context("cannot stop etcd's service");
-    let others = other_voters::clients(world)?;
-    let programs = host::etcd_programs();
-    let timeout = patience(before.db_size_bytes);
-    stop().await?;
-    let watched = while_all_serve(&others, offline_defrag::run(&programs, data, timeout)).await;
-    // A server that somebody else has started meanwhile is waiting for the old file, and must never get it.
-    stop().await?;
-    let is_abandoned = watched.is_err();
-    let replaced = watched.context(ABANDONED).flatten();
-    let replaced = replaced.map(drop).inspect_err(|error| tracing::warn!("{error:#}"));
-    if !is_abandoned {
-        preload::other_members(world).await;
-    }
-    snap::start_service(world).await?;
+/// The restart comes first, because a member that misses too many writes gets the raft leader's fragmented file. systemd
+/// completes it even if the action is cancelled.
+async fn restart(world: &World) -> Result<(), StepError> {
+    host::etcd_service().restart().await?;
     serve_again(world).await?;
-    replaced?;
-    let after = own(world).await?.status().await?;
-    if after.is_fragmented() {
-        return Err(StepError::Failed(TOO_MANY_WRITES.to_owned()));
+    other_voters::confirm_all_serve(&other_voters::clients(world)?).await.context(ABANDONED)?;
+    check_disk_space(world, &own(world).await?.status().await?)
+}
+
+/// The reserve is larger than for a full database, because the write-ahead log keeps growing.
+fn check_disk_space(world: &World, status: &MemberStatus) -> Result<(), StepError> {
+    let why = why_no_room_to_defragment(room::SPARE_BYTES, Path::new(&world.host.disk.place.data), status);
+    why.map_or(Ok(()), |why| Err(StepError::Failed(why)))
+}
+
+async fn shrink(world: &World) -> Result<(), StepError> {
+    let client = own(world).await?;
+    let before = client.status().await?;
+    let after_bytes = defragment(&world.member_name(), &client, before.db_size_bytes).await?;
+    tracing::info!(before_bytes = before.db_size_bytes, after_bytes, "defragmented");
+    if client.status().await?.is_fragmented() {
+        return Err(StepError::Failed(STILL_FRAGMENTED.to_owned()));
     }
-    Ok(after.db_size_bytes)
+    Ok(())
 }
 
 /// etcd writes a second database with the data in use, and it stops if the disk is full.
 pub(crate) fn why_no_room_to_defragment(
-    mode: Defragmentation,
+    spare_bytes: u64,
     data: &Path,
     status: &MemberStatus,
 ) -> Option<String> {
-    let spare_bytes = match mode {
-        Defragmentation::Online => room::DEFRAGMENTATION_SPARE_BYTES,
-        // The server must be able to start beside the copy that an interrupted run has left.
-        Defragmentation::Offline => room::SPARE_BYTES,
-    };
     let needed = status.db_in_use_bytes.unsigned_abs() + spare_bytes;
     let exists = data.metadata().with_context(|| format!("cannot read {}; check the disk", data.display()));
     let checked =

@@ -8,8 +8,8 @@ use anyhow::Context as _;
 use etcd_charm_ports::etcd::{Alarm, AlarmKind, Client, MemberId};
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::state::no_space::NoSpaceRecord;
-use etcd_charm_rules::step::{Defragmentation, StepKind};
-use etcd_charm_rules::world::World;
+use etcd_charm_rules::step::StepKind;
+use etcd_charm_rules::world::{World, room};
 
 use super::maintenance::{self, USAGE_TIMEOUT, await_recording, prove_writes, space_is_freed_inside};
 use super::membership::{move_leadership, own};
@@ -47,7 +47,7 @@ pub(super) async fn measure(world: &World) -> Result<(), StepError> {
 pub(super) async fn defragment_own_member(world: &World) -> Result<(), StepError> {
     let status = world.own_voter().context("this unit's member is not responding")?;
     let data = Path::new(&world.host.disk.place.data);
-    if let Some(why) = why_no_room_to_defragment(Defragmentation::Online, data, status) {
+    if let Some(why) = why_no_room_to_defragment(room::DEFRAGMENTATION_SPARE_BYTES, data, status) {
         return Err(StepError::Failed(why));
     }
     let client = own(world).await?;

@@ -1,4 +1,4 @@
-//! Watches the other voters while this unit's member is stopped, because the cluster needs it back if one of them fails.
+//! Watches the other voters while this unit's member is out of service, because it is needed if one of them fails.
 
 use std::time::Duration;
 
@@ -25,6 +25,11 @@ pub(super) fn clients(world: &World) -> Result<Vec<Client>> {
     Ok(clients)
 }
 
+pub(super) async fn confirm_all_serve(clients: &[Client]) -> Result<(), etcd::Error> {
+    let read_all = async || try_join_all(clients.iter().map(Client::confirm_quorum)).await;
+    insist(READ_RETRY_TIME, read_all).await.map(drop)
+}
+
 /// Cancels `work` when reads through one of these clients keep failing.
 pub(super) async fn while_all_serve<T>(
     clients: &[Client],
@@ -38,9 +43,8 @@ pub(super) async fn while_all_serve<T>(
 
 /// Does not return while all of these members serve.
 async fn first_failed_read(clients: &[Client]) -> etcd::Error {
-    let read_all = async || try_join_all(clients.iter().map(Client::confirm_quorum)).await;
     loop {
-        if let Err(error) = insist(READ_RETRY_TIME, &read_all).await {
+        if let Err(error) = confirm_all_serve(clients).await {
             return error;
         }
         tokio::time::sleep(QUORUM_CHECK_INTERVAL).await;

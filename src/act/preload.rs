@@ -1,4 +1,4 @@
-//! Prepares the other members for the start of this unit's server after a defragmentation or a storage move.
+//! Prepares the other members for the start of this unit's server after a storage move.
 //!
 //! A starting server makes the others hash their data, which blocks their clients until every page has been read. The
 //! comparison before the stop has cached those pages, but the kernel may have evicted them since.

@@ -26,7 +26,7 @@ use crate::observe;
 /// Restarts one member at a time: take the cluster's lock, check that the others are healthy, transfer raft
 /// leadership, restart, wait until this member serves again. A single member just restarts.
 pub(super) async fn rolling_restart(world: &World) -> Result<(), StepError> {
-    rolling(world, RestartKind::Plain, async || {
+    rolling(world, RestartKind::Plain, Server::Stops, async || {
         if tries_config(world) {
             warning::heed(Subject::Configuration, world).await?;
         }
@@ -44,12 +44,28 @@ pub(super) async fn under_restart_lock(
     world: &World,
     change: impl AsyncFnOnce() -> Result<(), StepError>,
 ) -> Result<(), StepError> {
-    rolling(world, RestartKind::Change, change).await
+    rolling(world, RestartKind::Change, Server::Stops, change).await
+}
+
+/// Does the same for work during which the server runs but serves nothing.
+pub(super) async fn while_running(
+    world: &World,
+    work: impl AsyncFnOnce() -> Result<(), StepError>,
+) -> Result<(), StepError> {
+    rolling(world, RestartKind::Change, Server::KeepsRunning, work).await
+}
+
+/// Only a server that stops has to pass etcd's startup check, and so needs a comparison of the members' data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Server {
+    Stops,
+    KeepsRunning,
 }
 
 async fn rolling(
     world: &World,
     kind: RestartKind,
+    server: Server,
     restart: impl AsyncFnOnce() -> Result<(), StepError>,
 ) -> Result<(), StepError> {
     match dependents(world, kind) {
@@ -80,7 +96,7 @@ async fn rolling(
         Err(error) => return Err(error.into()),
     };
     // While this unit waited for the lock, another member may have restarted and not come back.
-    let outcome = match Box::pin(prepare_stop(world, kind)).await {
+    let outcome = match Box::pin(prepare(world, kind, server)).await {
         Ok(()) => restart().await,
         Err(trouble) => Err(trouble),
     };
@@ -108,10 +124,12 @@ pub(super) async fn make_way(world: &World) -> Result<(), StepError> {
     hand_over(&check_others(world, RestartKind::Change).await?).await
 }
 
-/// Compares the members' data, and then makes way.
-async fn prepare_stop(world: &World, kind: RestartKind) -> Result<(), StepError> {
-    check_others(world, kind).await?;
-    compare_before(Planned::Stop, world).await?;
+/// Compares the members' data if necessary, and then makes way.
+async fn prepare(world: &World, kind: RestartKind, server: Server) -> Result<(), StepError> {
+    if server == Server::Stops {
+        check_others(world, kind).await?;
+        compare_before(Planned::Stop, world).await?;
+    }
     // Hashing a large database takes long enough for another member to fail.
     hand_over(&check_others(world, kind).await?).await
 }

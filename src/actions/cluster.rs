@@ -10,8 +10,7 @@ use etcd_charm_ports::etcd::{
 };
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_rules::decide;
-use etcd_charm_rules::step::Defragmentation;
-use etcd_charm_rules::world::{Attempts, Health, Host, OwnServer, World, quorum};
+use etcd_charm_rules::world::{Attempts, Health, Host, OwnServer, World, quorum, room};
 
 use crate::act;
 use crate::observe::{self, Facts, Local};
@@ -267,7 +266,8 @@ pub(super) fn why_silent(own_server: &OwnServer) -> Option<String> {
 /// The disks of other units cannot be seen from here.
 pub(super) fn why_no_room(own: &Own, surveyed: &[Surveyed]) -> Option<String> {
     let (member, status) = surveyed.iter().find(|(member, _)| member.id == own.member)?;
-    let why = act::why_no_room_to_defragment(Defragmentation::Online, &own.data, status.as_ref().ok()?)?;
+    let why =
+        act::why_no_room_to_defragment(room::DEFRAGMENTATION_SPARE_BYTES, &own.data, status.as_ref().ok()?)?;
     Some(format!("cannot defragment {}: {why}", name(member)))
 }
 

@@ -1,4 +1,4 @@
-//! `restart`: restarts this unit's member in its turn, and on request defragments it while it is stopped.
+//! `restart`: restarts this unit's member in its turn, and on request defragments it afterwards.
 
 use std::time::Duration;
 

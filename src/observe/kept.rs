@@ -6,15 +6,14 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use etcd_charm_backups::snapshot::offline_defrag;
 use etcd_charm_backups::snapshot::restoring::swap::SCRATCH_DIR;
 use etcd_charm_ports::host::{directory, disk, files};
 use etcd_charm_ports::paths;
 use etcd_charm_rules::state;
 use etcd_charm_rules::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
 
-/// The directories that a killed restore, move or defragmentation leaves in the data directory.
-const UNFINISHED: [&str; 3] = [SCRATCH_DIR, paths::PARTIAL_COPY, offline_defrag::SCRATCH_DIR];
+/// The directories that a killed restore or move leaves in the data directory, or a defragmentation by version 0.7.0.
+const UNFINISHED: [&str; 3] = [SCRATCH_DIR, paths::PARTIAL_COPY, "defrag.new"];
 
 /// Anything unreadable is not reported: nothing depends on it. `place`: the data in use, which is not a copy
 /// even if an earlier charm has named it like one.

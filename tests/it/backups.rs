@@ -133,6 +133,10 @@ fn the_old_model(recipient: &str, objects: &Path) -> Lost {
     // Earlier warnings may be about the store's restart.
     let is_refused = |told: String| told.contains("SignatureDoesNotMatch") && told.ends_with("\n1\n");
     wait_until("a warning", || is_refused(model.shell(&unit, NAGIOS)));
+    let marker = "/run/etcd-charm.planned-stop";
+    let in_planned_stop =
+        model.shell(&unit, &format!("date -d '1 hour' +%s >{marker}; {NAGIOS}; rm {marker}"));
+    assert_eq!(in_planned_stop, "OK: planned stop for a defragmentation\n0\n");
     model.check(&unit).wait_for(&unit, crate::sim::Active, "(SignatureDoesNotMatch); last backup: ");
     assert_as_documented(&model, &unit, "Revoked S3 keys");
     the_debug_bundle_explains_the_failure_without_secrets(&model, &unit);

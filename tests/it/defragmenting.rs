@@ -1,4 +1,4 @@
-//! A member is defragmented while it is stopped, on schedule or on request. Other modules run these steps on their models.
+//! A member is defragmented without its clients, on schedule or on request. Other modules run these steps on their models.
 
 use crate::sim::{Model, wait_until};
 use crate::snapshots::fill;
@@ -22,7 +22,7 @@ pub fn database_mib(model: &Model, unit: &str) -> u64 {
     bytes.trim().parse::<u64>().unwrap() >> 20
 }
 
-/// Opens the window, and waits until every member has been stopped and has a file below this size.
+/// Opens the window, and waits until every member has a file below this size.
 pub fn on_schedule(model: &Model, below_mib: u64) {
     let units = model.units("etcd");
     let servers = Vec::from_iter(units.iter().map(|unit| model.server_pid(unit)));
@@ -38,7 +38,8 @@ pub fn on_schedule(model: &Model, below_mib: u64) {
     });
     model.settle(units.len());
     for (unit, before) in units.iter().zip(servers) {
-        assert_ne!(model.server_pid(unit), before, "{unit} was defragmented online");
+        assert_eq!(model.server_pid(unit), before, "{unit} was restarted");
+        assert!(!model.shown(unit).contains("nftables"));
     }
 }
 
@@ -50,7 +51,8 @@ pub fn on_request(model: &Model, command: &str) {
     model.paste(command);
     for (unit, (server, file)) in units.iter().zip(before) {
         let (new_server, new_file) = state(unit);
-        assert!(new_server != server && new_file != file, "{unit} was not defragmented offline");
+        assert!(!model.shown(unit).contains("nftables"));
+        assert!(new_server != server && new_file != file, "{unit} was not restarted and defragmented");
     }
     model.check_all().settle(units.len());
 }
@@ -61,122 +63,125 @@ fn created(model: &Model, unit: &str) -> String {
 }
 
 mod long {
+    use std::process::Child;
+
     use super::*;
+    use crate::network::address;
     use crate::on_kinds;
     use crate::sim::{Kind, RESTART_MS, Writer};
 
-    const UNIT: &str = "etcd/1";
     const PLANNED_STOP: &str = "/run/etcd-charm.planned-stop";
-    const LIVE_MIB: u64 = 100;
+    const UNIT: &str = "etcd/1";
+    /// The raft leader keeps only 5,000 writes for a member that is down.
+    const BUSY_WRITES: u64 = 6500;
 
+    on_kinds!(a_busy_member_shrinks_and_keeps_voting: NEXT; OLD, PRESENT, COMING);
     on_kinds!(a_member_comes_back_from_an_interrupted_defragmentation: OLD; PRESENT, NEXT, COMING);
 
-    /// Runs `meanwhile` while the member is stopped, and returns what the action has printed.
-    fn defragment_with_pause(model: &Model, meanwhile: impl FnOnce()) -> String {
-        // This takes the database's lock as soon as the server has stopped, which makes etcd's tool wait.
-        let hold =
-            format!("exec 8<{DATA}/member/snap/db; flock -w 200 8 && within 'rm /tmp/release 2>/dev/null'");
-        let mut holder = model.watch(UNIT, &hold);
-        let action = model.start(&["run", "--wait=5m", UNIT, "restart", "defrag=true", "--format", "json"]);
-        wait_until("the member to stop", || model.shell(UNIT, &format!("ls {DATA}/")).contains("defrag.new"));
-        model.shell(UNIT, &format!("test $(runuser -u nobody cat {PLANNED_STOP}) -gt $(date +%s)"));
-        meanwhile();
-        model.shell(UNIT, "touch /tmp/release");
-        assert!(holder.wait().unwrap().success());
-        String::from_utf8(action.wait_with_output().unwrap().stdout).unwrap()
+    /// A scheduled defragmentation that is held just before etcd replaces its database, as if that were large.
+    struct Held<'a> {
+        model: &'a Model,
+        tracer: Child,
     }
 
-    /// How often this unit's server has been asked to read its whole database without blocking its clients.
-    fn preloads(model: &Model, unit: &str) -> u64 {
-        let count = ". /etc/profile.d/etcd.sh; \
-            curl -sS --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY https://127.0.0.1:2379/metrics | \
-            sed -n 's/^etcd_mvcc_hash_duration_seconds_count //p'";
-        model.shell(unit, count).trim().parse().unwrap()
+    impl Held<'_> {
+        fn start(model: &Model) -> Held<'_> {
+            let hold = "strace -f -o /run/held -p $(pgrep -x etcd) -e trace=/^rename \
+                -e inject=/^rename:delay_enter=600s 2>/run/tracer & \
+                within 'rm /run/release 2>/dev/null'; kill -9 $!; rm /run/held /run/tracer";
+            let tracer = model.watch(UNIT, hold);
+            wait_until("strace", || model.shell(UNIT, "cat /run/tracer || true").contains("attached"));
+            // With this schedule, the open window always began an hour ago.
+            model.run(&["config", "etcd", "defrag_window=* * * * *"]);
+            wait_until("the defragmentation", || model.shell(UNIT, "cat /run/held").contains("db.tmp"));
+            Held { model, tracer }
+        }
+
+        fn release(mut self) {
+            self.model.shell(UNIT, "touch /run/release");
+            assert!(self.tracer.wait().unwrap().success());
+        }
     }
 
-    #[test]
-    fn the_other_members_preload_their_databases_unless_one_of_them_hangs() {
-        let model = &crate::backups::cluster(crate::NEXT, 3, &[]);
-        model.settle(3);
-        let counts = || ["etcd/0", "etcd/2"].map(|unit| preloads(model, unit));
-        let mut while_stopped = [0; 2];
-        defragment_with_pause(model, || while_stopped = counts());
-        assert_eq!(counts(), while_stopped.map(|count| count + 1));
-
-        let server = model.server_pid("etcd/2");
-        defragment_with_pause(model, || drop(model.shell("etcd/2", &format!("kill -STOP {server}"))));
-        model.etcdctl(UNIT, "put quorum restored");
-        assert!(model.log().contains("could not preload the other members' databases"));
-        model.shell("etcd/2", &format!("kill -CONT {server}"));
-    }
-
-    #[test]
-    fn a_defragmentation_is_abandoned_when_another_member_fails() {
-        let model = &crate::backups::cluster(crate::NEXT, 3, &[]);
-        model.settle(3);
-        let file = created(model, UNIT);
-        let printed = defragment_with_pause(model, || {
-            model.kill_machines(["etcd/2"]);
-            wait_until("the charm to give up", || {
-                !model.shell(UNIT, &format!("ls {DATA}/")).contains("defrag.new")
-            });
-        });
-        assert!(printed.contains("another member stopped serving"), "{printed}");
-        assert_eq!(created(model, UNIT), file);
-        model.shell(UNIT, &format!("test ! -e {PLANNED_STOP}"));
-        model.etcdctl(UNIT, "put quorum restored");
-    }
-
-    #[test]
-    fn a_member_that_gets_the_fragmented_file_back_is_reported_and_not_stopped_again() {
-        let model = &crate::backups::cluster(crate::NEXT, 3, &["etcd_settings=snapshot-catchup-entries=10"]);
-        model.settle(3);
+    /// Only [`UNIT`] is due in the next window: the first unit leads, and the third one is not fragmented.
+    fn fragment_for_one_unit(model: &Model) {
         fragment(model);
-        let printed = defragment_with_pause(model, || fill(model, 0..250, "bytes(1)"));
-        assert!(printed.contains("missed too many writes"), "{printed}");
-        let server = model.server_pid(UNIT);
-        // With this schedule, the open window always began an hour ago.
-        model.run(&["config", "etcd", "defrag_window=* * * * *"]);
+        model.etcdctl("etcd/2", "--command-timeout=1m defrag");
+        let leader = model.raft_leader(&model.units("etcd"));
+        let first = model.etcdctl("etcd/0", "member list | grep etcd0 | cut -d, -f1");
+        model.etcdctl(&leader, &format!("move-leader {first}"));
+    }
+
+    fn accepts_clients_from(model: &Model, client_unit: &str) -> bool {
+        let connect = format!("bash -c ': </dev/tcp/{}/2379' && echo open || true", address(model, UNIT));
+        model.shell(client_unit, &connect) == "open\n"
+    }
+
+    fn a_busy_member_shrinks_and_keeps_voting(kind: Kind) {
+        // Before 3.6, etcd shortens its log only at a raft snapshot.
+        let model = &crate::backups::cluster(kind, 3, &["snapshot_count=500"]);
         model.settle(3);
-        model.check_all().settle(3);
-        assert_eq!(model.server_pid(UNIT), server);
-        assert!(model.shown(UNIT).contains("missed too many writes"));
-        model.run_action(UNIT, &["defrag"]);
-        assert_eq!(model.check(UNIT).shown(UNIT), "active Healthy with 3 known peers");
-        assert_eq!(model.etcdctl(UNIT, "get large --prefix --keys-only | grep -c large"), "250\n");
+        fragment_for_one_unit(model);
+        let watch = format!(
+            ". /etc/profile.d/etcd.sh; ETCDCTL_ENDPOINTS=https://{}:2379 timeout 300 etcdctl watch quorum >/run/watched & \
+            within 'grep -qs kept /run/watched'; seen=$?; kill $!; exit $seen",
+            address(model, UNIT)
+        );
+        let mut client = model.watch("etcd/2", &watch);
+        let connections = format!("ss -Htnp state established dst {}:2379", address(model, UNIT));
+        let is_connected = || model.shell("etcd/2", &connections).contains("etcdctl");
+        wait_until("a client", is_connected);
+
+        let held = Held::start(model);
+        model.shell(UNIT, &format!("test $(runuser -u nobody cat {PLANNED_STOP}) -gt $(date +%s)"));
+        fill(model, 0..BUSY_WRITES, "bytes(1)");
+        assert!(!accepts_clients_from(model, "etcd/0") && !accepts_clients_from(model, UNIT));
+        assert!(!is_connected());
+        model.kill_machines(["etcd/0"]);
+        wait_until("a write", || model.etcdctl("etcd/2", "put quorum kept || true") == "OK\n");
+        held.release();
+
+        model.wait_idle(UNIT);
+        assert!(client.wait().unwrap().success(), "the client has not come back");
+        assert!(database_mib(model, UNIT) < 10);
+        assert_eq!(model.shell(UNIT, &format!("test ! -e {PLANNED_STOP} && nft list tables")), "");
+        let keys = model.etcdctl(UNIT, "get large --prefix --keys-only | grep -c large");
+        assert_eq!(keys, format!("{BUSY_WRITES}\n"));
     }
 
     fn a_member_comes_back_from_an_interrupted_defragmentation(kind: Kind) {
         let model = &Model::with_cluster(kind, 3);
-        fill(model, 0..LIVE_MIB, "bytes(1 << 20)");
+        fragment_for_one_unit(model);
         let writer = Writer::deploy(model);
-        let is_copying = format!("compgen -G \"{DATA}/defrag.new/member/snap/db.tmp*\" >/dev/null");
 
-        let mut killer = model.kill_when(UNIT, &is_copying);
-        model.failing_action(UNIT, &RESTART);
-        assert!(killer.wait().unwrap().success());
-        model.check(UNIT).check_all().settle(3);
-        // This also removes what the killed run has left.
-        model.run_action(UNIT, &RESTART);
-        model.shell(UNIT, &format!("test ! -e {DATA}/defrag.new"));
-
-        // The disk is in memory. At its full size, two of these tests at once would exhaust the host's memory.
-        model.run(&["lab", "fill-disk", UNIT, "--free", "1000000"]);
-        // The filler is in the scratch directory, so the disk is full only until the charm gives up.
-        let fill_disk = format!(
-            "fallocate -l $(($(stat -f -c '%a * %S' {DATA}/) - {LIVE_MIB} * 1024 * 1024 / 4)) {DATA}/defrag.new/filler"
-        );
-        let signal_tool = |signal| format!("pkill -{signal} -f '^[^ ]*etcd[uc]tl defrag'");
-        let (stop, resume) = (signal_tool("STOP"), signal_tool("CONT"));
-        let mut filler =
-            model.watch(UNIT, &format!("within '{is_copying}' && {stop} && {fill_disk}; {resume}"));
-        let failure = model.failing_action(UNIT, &RESTART);
-        assert!(failure.contains("the database is unchanged"), "{failure}");
-        assert!(filler.wait().unwrap().success());
+        let held = Held::start(model);
+        model.shell(UNIT, "pkill -9 -x etcd");
+        held.release();
+        model.settle(3);
         model.check_all().settle(3);
+        assert!(database_mib(model, UNIT) >= UNUSED_MIB, "the window has tried the member twice");
+        assert!(model.shown(UNIT).contains("not defragmented in defrag_window: cannot defragment etcd1"));
+        model.run(&["config", "etcd", "--reset", "defrag_window"]);
+        model.settle(3);
+        model.shell(UNIT, &format!("rm {LAST_ATTEMPT}"));
+
+        // No later hook removes the filter, so this is also what happens to a cancelled action.
+        let held = Held::start(model);
+        model.shell(UNIT, "pkill -9 -x dispatch");
+        held.release();
+        wait_until("the filter to expire", || accepts_clients_from(model, "etcd/0"));
+        model.etcdctl(UNIT, "put member back");
+        assert!(database_mib(model, UNIT) < 10);
+        model.attempt(&["resolved", UNIT]);
+        model.settle(3);
+
+        model.shell(UNIT, "rm $(command -v nft)");
+        let file = created(model, UNIT);
+        model.run_action(UNIT, &RESTART);
+        assert_ne!(created(model, UNIT), file);
+        assert!(model.shown(UNIT).contains("cannot run nft: it is not installed"));
 
         writer.stop(RESTART_MS);
         assert_eq!(model.run_action(UNIT, &["checkup"])["checks"]["same-data"], "ok");
-        model.assert_no_hook_failed();
     }
 }

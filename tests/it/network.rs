@@ -29,7 +29,7 @@ pub fn a_rejected_client_is_named_but_a_probe_is_not(model: &Model) {
     assert_eq!(model.check("etcd/0").shown("etcd/0"), status);
 }
 
-fn address(model: &Model, unit: &str) -> String {
+pub fn address(model: &Model, unit: &str) -> String {
     model.status()["applications"]["etcd"]["units"][unit]["public-address"].as_str().unwrap().to_owned()
 }
 

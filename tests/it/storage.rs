@@ -292,7 +292,10 @@ fn data_moves_to_storage_under_a_writer_even_if_hooks_are_killed() {
     model.shell("etcd/0", "test -e /run/mkfs-was-killed");
     assert_eq!(model.member_ids("etcd/0"), before, "all are the same members");
 
+    let preloads_before = preloads(&model, "etcd/0");
     it_is_taken_away_though_hooks_are_killed_and_it_is_in_use(&model, "etcd/1");
+    let preloaded = preloads(&model, "etcd/0") - preloads_before;
+    assert!(preloaded >= 2, "the others load their databases for the comparison, and again before the start");
     assert_eq!(model.member_ids("etcd/0"), before, "all are the same members still");
 
     // The storage of a removed unit is attached to a new one, which joins without using what is on it.
@@ -309,6 +312,13 @@ fn storage_of(model: &Model, unit: &str) -> String {
     let listed = model.run(&["storage"]);
     let line = listed.lines().find(|line| line.starts_with(unit)).unwrap();
     line.split_whitespace().nth(1).unwrap().to_owned()
+}
+
+/// How often this unit's server has been asked to read its whole database without blocking its clients.
+fn preloads(model: &Model, unit: &str) -> u64 {
+    let count = "curl -sS --noproxy '*' http://127.0.0.1:2381/metrics | \
+        sed -n 's/^etcd_mvcc_hash_duration_seconds_count //p'";
+    model.shell(unit, count).trim().parse().unwrap()
 }
 
 /// The hook is killed in the middle of the copy; later another program uses a directory on the device.

@@ -2,12 +2,10 @@
 //! before they get their final name. Memory use is constant, and a file under its final name is complete.
 //!
 //! The modules below also work on one file or directory, without a store: they restore data ([`restoring`]), make a
-//! survivor's the only copy ([`recovering`]), shrink a stopped member's database ([`offline_defrag`]), and pack
-//! files for an operator ([`archive`]).
+//! survivor's the only copy ([`recovering`]), and pack files for an operator ([`archive`]).
 
 pub mod archive;
 pub(crate) mod compressor;
-pub mod offline_defrag;
 mod private;
 pub mod recovering;
 pub mod restoring;

@@ -417,10 +417,10 @@ fn client_requests(make: &BTreeMap<Client, String>) -> String {
 /// How a member is defragmented.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Defragmentation {
-    /// The server keeps its vote and its connections, on which requests wait until it has finished.
-    Online,
-    /// The server is stopped, so clients switch to the other members.
-    Offline,
+    /// The server keeps running and voting, but has no clients, so they use the other members.
+    Drained,
+    /// The same after a restart of the server.
+    AfterRestart,
 }
 
 /// Why a member is removed.
@@ -471,7 +471,7 @@ impl Step {
                 | Step::SwitchRelease(_)
                 | Step::RemoveSnap
                 | Step::MoveData { .. }
-                | Step::Defragment(Defragmentation::Offline)
+                | Step::Defragment(Defragmentation::AfterRestart)
         )
     }
 }

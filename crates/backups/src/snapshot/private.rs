@@ -122,7 +122,7 @@ impl Private<'_> {
 }
 
 /// Runs a program that is killed when this process ends, however that happens.
-pub(super) fn dependent_process(program: &Path) -> Run {
+fn dependent_process(program: &Path) -> Run {
     Run::new("setpriv").args(["--pdeathsig", "KILL", "--"]).arg(program)
 }
 

@@ -10,7 +10,6 @@ mod accounts;
 #[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
-mod digest;
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;
 mod keys;
@@ -23,7 +22,6 @@ mod usage;
 mod writer;
 
 pub use accounts::{Accounts, accounts};
-pub use digest::content_digest;
 pub use keys::{count_keys, each_batch, verify};
 pub use order::ByteOrder;
 pub use pages::starts_like_database;

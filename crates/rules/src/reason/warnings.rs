@@ -19,8 +19,7 @@ reasons! {
     InMaintenance { unit: String = "etcd/1" }
         Active: "{unit} is down for maintenance",
         short: "a member is down for maintenance",
-        meaning: "That unit is defragmenting its member. The other members are serving, but the cluster can \
-            tolerate fewer failures.",
+        meaning: "That unit is defragmenting its member. Clients use the other members meanwhile.",
         remedy: "Wait. The warning clears at the first `update-status` after the member is back.";
     Crashing { count: u32 = "6", how: String = ", killed by SIGKILL, possibly because the machine ran out of memory", service: &'static str = "snap.etcd.etcd" }
         Active: "etcd has exited {count} times, most recently within the last hour{how}: see journalctl -u {service}",
@@ -213,8 +212,16 @@ reasons! {
         short: "not defragmented in defrag_window",
         meaning: "etcd is healthy, but this member's database keeps its unused space. The raft leader is \
             not defragmented either, because it waits for all other members.",
-        remedy: "Fix the cause. The charm stops a member at most once per window. To retry sooner, run \
+        remedy: "Fix the cause. The charm tries each member at most once per window. To retry sooner, run \
             `restart defrag=true` or `defrag`. The warning lasts until the file is no longer fragmented.";
+    NotDrained { why: String = "cannot run nft: it is not installed" }
+        Active: "a defragmentation may have delayed clients: {why}; check that nftables is installed and works",
+        short: "a defragmentation may have delayed clients",
+        next: "check nftables",
+        meaning: "The charm could not close the client port while it defragmented this member, so requests to \
+            the member waited or failed. The warning is shown for a day.",
+        remedy: "Run `juju exec --application etcd -- apt-get install -y nftables`. Its service does not need \
+            to be enabled. The kernel must support `nf_tables` and `ss --kill`.";
     OtherStarters { names: String = "watchdog.service" }
         Active: "etcd is also started by {names}: systemctl disable --now {names}, or remove etcd from that \
             service",

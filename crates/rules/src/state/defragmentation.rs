@@ -13,11 +13,13 @@ pub struct DefragmentationRecord {
     pub started_s: Option<u64>,
     /// Why the last attempt failed, until the file no longer needs a defragmentation.
     pub failure: Option<String>,
+    /// Why clients could not be kept away from the member during the last attempt.
+    pub drain_failure: Option<String>,
 }
 
 impl DefragmentationRecord {
     /// Saves the record durably with this outcome.
     pub fn save_with(&self, failure: Option<String>) -> Result<()> {
-        StateFile::Defragmentation.write_record(&DefragmentationRecord { started_s: self.started_s, failure })
+        StateFile::Defragmentation.write_record(&DefragmentationRecord { failure, ..self.clone() })
     }
 }

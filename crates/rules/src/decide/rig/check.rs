@@ -173,14 +173,10 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             let members = w.members().unwrap_or_default();
             let are_well = members.iter().all(|one| !one.learner && w.is_healthy(one.id));
             demand(members.len() > 1 && are_well, "the other members cannot stand in for this one")?;
-            match mode {
-                Defragmentation::Online => demand(members.len() == 2, "clients would wait needlessly")?,
-                Defragmentation::Offline => {
-                    demand(members.len() > 2, "the others have no quorum without this member")?;
-                    demand(w.host.disk.deleted.is_none(), "only the running server has the data")?;
-                    demand(w.etcd.divergence.is_none(), "etcd's startup check would fail")?;
-                }
-            }
+            let keeps_quorum = *mode == Defragmentation::Drained || members.len() > 2;
+            demand(keeps_quorum, "the others have no quorum without this member")?;
+            demand(w.host.disk.deleted.is_none(), "only the running server has the data")?;
+            demand(w.etcd.divergence.is_none(), "clients would move to a diverged member")?;
             demand(w.host.half_done().is_none() && !w.event.is_leaving(), "something else is under way")
         }
         Step::ForgetFailedDefragmentation => demand(

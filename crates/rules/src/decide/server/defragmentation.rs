@@ -1,9 +1,6 @@
 //! When a unit defragments its own member: in the window that `defrag_window` sets, if the member needs it and with the
 //! raft leader last, or for `restart defrag=true`. Only in a healthy cluster of several members, in which nobody joins,
 //! leaves or is upgraded; locks make it one at a time. A window takes each member out of service at most once.
-//!
-//! etcd's clients keep sending requests to a member that is busy, but not to one that is stopped. So the member is
-//! stopped whenever the others have a quorum without it.
 
 use etcd_charm_ports::juju::UnitName;
 
@@ -14,6 +11,7 @@ use crate::step::{Defragmentation, Step, StepKind};
 use crate::world::World;
 
 const WINDOW_S: u64 = 3600;
+const DRAIN_WARNING_S: u64 = 86_400;
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     let own = w.own_voter()?;
@@ -31,22 +29,19 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     }
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::enforce_first_in_window(w);
-    Next::unless_failed(w, Step::Defragment(mode(w)))
+    Next::unless_failed(w, Step::Defragment(Defragmentation::Drained))
 }
 
-fn mode(w: &World) -> Defragmentation {
-    if w.last_known().len() >= 3 { Defragmentation::Offline } else { Defragmentation::Online }
+fn keeps_quorum_in_restart(w: &World) -> bool {
+    w.last_known().len() >= 3
 }
 
 /// The action that defragments this unit's member with the least effect on clients.
 pub(crate) fn gentlest_action(w: &World) -> &'static str {
-    match mode(w) {
-        Defragmentation::Offline => "restart defrag=true",
-        Defragmentation::Online => "defrag",
-    }
+    if keeps_quorum_in_restart(w) { "restart defrag=true" } else { "defrag" }
 }
 
-/// The command that defragments all members while they are stopped, if this cluster can do that now.
+/// The command that defragments all members without their clients, if this cluster can do that now.
 pub fn offline_command(w: &World) -> Option<String> {
     on_request(w).ok()?;
     let units = Vec::from_iter(w.peers.expected.iter().flatten().map(ToString::to_string));
@@ -59,7 +54,7 @@ pub fn why_refused(w: &World) -> Option<String> {
     if let Err(why) = pause_plan::restart(w) {
         return Some(why);
     }
-    if w.members().is_some() && mode(w) == Defragmentation::Online {
+    if w.members().is_some() && !keeps_quorum_in_restart(w) {
         return Some(format!(
             "a cluster of one or two members has no quorum while a member is stopped; to defragment it online: \
              juju run {unit} defrag --wait=30m"
@@ -79,7 +74,7 @@ pub fn on_request(w: &World) -> Result<Step, String> {
     if !is_calm(w) || w.event.is_leaving() || w.is_outdated() {
         return Err("a member is unhealthy, joining, leaving or being upgraded".to_owned());
     }
-    let step = Step::Defragment(Defragmentation::Offline);
+    let step = Step::Defragment(Defragmentation::AfterRestart);
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::enforce(w, &Next::Do(step.clone()));
     Ok(step)
@@ -121,6 +116,18 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     Some(Warning::NotDefragmented { why: why.to_owned() })
 }
 
+/// Explains the requests that the last defragmentation may have delayed.
+pub(crate) fn drain_warning(w: &World) -> Option<Warning> {
+    drain_warning_ends_s(w)?;
+    Some(Warning::NotDrained { why: w.host.member.defragmentation.drain_failure.clone()? })
+}
+
+pub(crate) fn drain_warning_ends_s(w: &World) -> Option<u64> {
+    let last = &w.host.member.defragmentation;
+    let started_s = last.started_s.filter(|_| last.drain_failure.is_some())?;
+    (w.now_s.abs_diff(started_s) < DRAIN_WARNING_S).then_some(started_s + DRAIN_WARNING_S)
+}
+
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::etcd::{Alarm, AlarmKind, MemberId};
@@ -130,7 +137,8 @@ mod tests {
     use crate::options::Calendar;
     use crate::world::{Health, Reading};
 
-    const OFFLINE: Step = Step::Defragment(Defragmentation::Offline);
+    const AFTER_RESTART: Step = Step::Defragment(Defragmentation::AfterRestart);
+    const DRAINED: Step = Step::Defragment(Defragmentation::Drained);
 
     /// The first member is the raft leader, and it is 03:33.
     fn fragmented(own: u32, members: &[etcd_charm_ports::etcd::Member]) -> World {
@@ -144,11 +152,11 @@ mod tests {
 
     #[test]
     fn members_that_need_it_are_defragmented_and_the_raft_leader_last() {
-        assert_eq!(crate::decide::next(&fragmented(1, &three())), Next::Do(OFFLINE));
+        assert_eq!(crate::decide::next(&fragmented(1, &three())), Next::Do(DRAINED));
         let mut leader = fragmented(0, &three());
         assert_eq!(next(&leader), None);
         leader.etcd.fragmented = [MemberId(100)].into();
-        assert_eq!(crate::decide::next(&leader), Next::Do(OFFLINE));
+        assert_eq!(crate::decide::next(&leader), Next::Do(DRAINED));
         assert_eq!(next(&fragmented(0, &[member(0, false)])), None);
     }
 
@@ -157,21 +165,32 @@ mod tests {
         let mut w = fragmented(1, &three());
         w.host.member.defragmentation.started_s = Some(w.now_s - 600);
         w.host.member.defragmentation.failure = Some("timed out".into());
-        assert_eq!(on_request(&w), Ok(OFFLINE));
+        assert_eq!(on_request(&w), Ok(AFTER_RESTART));
         for _ in 0..24 {
             assert_eq!(next(&w), None);
             assert_eq!(note(&w), Some(Warning::NotDefragmented { why: "timed out".into() }));
             w.now_s += 3600;
         }
-        assert_eq!(crate::decide::next(&w), Next::Do(OFFLINE));
+        assert_eq!(crate::decide::next(&w), Next::Do(DRAINED));
         w.etcd.fragmented.clear();
         assert_eq!(crate::decide::next(&w), Next::Do(Step::ForgetFailedDefragmentation));
     }
 
     #[test]
+    fn a_defragmentation_with_connected_clients_is_reported_for_a_day() {
+        let mut w = settled(1, &three());
+        w.host.member.defragmentation.started_s = Some(w.now_s);
+        assert_eq!(drain_warning(&w), None);
+        w.host.member.defragmentation.drain_failure = Some("no nft".into());
+        assert_eq!(drain_warning(&w), Some(Warning::NotDrained { why: "no nft".into() }));
+        w.now_s += DRAIN_WARNING_S;
+        assert_eq!(drain_warning(&w), None);
+    }
+
+    #[test]
     fn a_member_that_the_quorum_needs_is_not_stopped() {
         let w = fragmented(1, &three()[..2]);
-        assert_eq!(crate::decide::next(&w), Next::Do(Step::Defragment(Defragmentation::Online)));
+        assert_eq!(crate::decide::next(&w), Next::Do(DRAINED));
         assert!(why_refused(&w).unwrap().ends_with("juju run etcd/1 defrag --wait=30m"));
     }
 
@@ -179,7 +198,7 @@ mod tests {
     fn a_request_waits_for_other_members_but_not_for_an_alarm() {
         let mut w = fragmented(0, &three());
         w.etcd.fragmented.clear();
-        assert_eq!(on_request(&w), Ok(OFFLINE));
+        assert_eq!(on_request(&w), Ok(AFTER_RESTART));
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
         assert!(on_request(&w).is_err());
         assert_eq!(why_refused(&w), None);

@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn nobody_restarts_or_joins_beside_a_paused_member() {
         let join = Step::AddLearner { peer_url: "https://10.0.0.1:2380".into() };
-        for step in [Step::RestartService, Step::Defragment(Defragmentation::Offline), join] {
+        for step in [Step::RestartService, Step::Defragment(Defragmentation::AfterRestart), join] {
             assert_objects(verdict(&beside_a_pause(), &Next::Do(step)), "another member is paused");
         }
         assert_objects(check_restart(&beside_a_pause()), "another member is paused");

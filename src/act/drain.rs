@@ -1,0 +1,44 @@
+//! Moves the clients of this unit's member to the other members, while the member keeps running and voting.
+//!
+//! etcd's clients send requests to a busy member for as long as they are connected to it. So a port filter refuses new
+//! connections, and the established ones are closed. The filter expires if this process is killed.
+
+use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{port_of, tls_listener};
+use etcd_charm_ports::host::PortFilter;
+use etcd_charm_rules::world::World;
+
+use super::membership::own;
+
+pub(super) struct Drained<T> {
+    pub result: T,
+    /// Why clients stayed connected during the work.
+    pub failure: Option<String>,
+}
+
+/// The work is also done on a machine that cannot keep clients away, because delayed requests cost less than a full
+/// database.
+pub(super) async fn without_clients<T>(world: &World, work: impl Future<Output = T>) -> Drained<T> {
+    match close_client_port(world).await {
+        Ok(filter) => {
+            let failure = filter.close_connections().await.err().map(report);
+            Drained { failure, result: filter.hold_during(work).await }
+        }
+        Err(error) => Drained { failure: Some(report(error)), result: work.await },
+    }
+}
+
+async fn close_client_port(world: &World) -> Result<PortFilter> {
+    let urls = &world.host.valid_config().context("cannot read etcd's configuration")?.advertise_client_urls;
+    let port = urls.iter().find_map(|url| port_of(url)).context("etcd's configuration has no client port")?;
+    // The charm itself cannot use loopback if the server's certificate lacks that address.
+    let endpoint = tls_listener(own(world).await?.endpoint()).context("cannot find the server's address")?;
+    let filter = PortFilter { port, exempt_address: endpoint.ip() };
+    filter.apply().await?;
+    Ok(filter)
+}
+
+fn report(error: anyhow::Error) -> String {
+    tracing::warn!("cannot keep clients away from this member: {error:#}");
+    format!("{error:#}")
+}
