@@ -78,9 +78,10 @@ mod long {
         let kubernetes = Kubernetes::deploy(&model);
         let before = kubernetes.refusals().len();
         defragmenting::on_schedule(&model, 50);
-        // The client sends one write at a time, and the transfer of raft leadership may interrupt one of them.
+        // The client sends one write at a time, which each member's closed connections and the transfer of raft
+        // leadership may interrupt.
         let refused = &kubernetes.refusals()[before..];
-        assert!(refused.lines().count() <= 1, "{refused}");
+        assert!(refused.lines().count() <= 4, "{refused}");
         kubernetes.finish("a scheduled defragmentation", 3);
         model.assert_no_hook_failed();
     }
