@@ -139,6 +139,19 @@ fn a_hook_loop_that_never_gives_up_is_caught() {
 }
 
 #[test]
+fn a_rolling_restart_that_compares_only_once_is_caught() {
+    let first_restart = [ChangeOption, Hook(1), Diverge(1, Difference::ChangedValue)];
+    assert_eq!(play(3, &[&first_restart[..], &[Hook(2)]].concat()), Ok(()));
+    let mut model = deployed(3);
+    for op in first_restart {
+        super::happen(&mut model, op);
+    }
+    model.bug = Some(Bug::SkipsComparison(Planned::Stop));
+    let fault = play_on(model, &[Hook(2)]).expect_err("the injected bug went unnoticed");
+    assert!(fault.contains("stopped beside a diverged member"), "{fault}");
+}
+
+#[test]
 fn a_lagging_member_that_counts_as_healthy_is_caught() {
     for (change, unit, expected) in [
         (ChangeOption, 2, "a planned stop leaves"),
