@@ -1,5 +1,5 @@
-// The client behaves like an API server: it uses etcd's own library with all endpoints, keeps watches open, and has no
-// short timeout.
+// The client behaves like an API server: it uses etcd's own library with all endpoints, keeps watches open, compacts
+// the history, and has no short timeout.
 
 package main
 
@@ -20,18 +20,24 @@ import (
 )
 
 const (
-	requestInterval = 20 * time.Millisecond
+	requestInterval = time.Second / 400
 	requestTimeout  = time.Minute
 	loadTimeout     = 30 * time.Minute
 	watches         = 6
 	loadKeys        = 100
 
+	// Kubernetes compacts every five minutes, which is longer than most of the measured operations take.
+	compactionInterval = 30 * time.Second
+	compactionKey      = "compact_rev_key"
+
 	fillWriters  = 32
 	fillAttempts = 5
 	// etcd keeps thousands of recent transactions in memory, so they must be small.
-	valuesPerTxn = 8
-	// Each value takes one 4 KiB page of the database.
-	valuesPerMiB = 256
+	pagesPerTxn = 8
+	pagesPerMiB = 256
+	// etcd fills a 4 KiB page to 90%, and stores the key and its revisions with each value.
+	usablePageBytes  = 3680
+	keyOverheadBytes = 90
 )
 
 func connect(endpoints string) *clientv3.Client {
@@ -62,23 +68,23 @@ func send(client *clientv3.Client, op clientv3.Op) (clientv3.OpResponse, error) 
 	return client.Do(ctx, op)
 }
 
-func fill(endpoints, prefix string, mib int) {
+func fill(endpoints, prefix string, mib, keysPerPage int) {
 	client := connect(endpoints)
 	var writers sync.WaitGroup
 	for writer := range fillWriters {
 		writers.Go(func() {
-			for txn := writer; txn < mib*valuesPerMiB/valuesPerTxn; txn += fillWriters {
-				check(putValues(client, fmt.Sprintf("%s%d/", prefix, txn)))
+			for txn := writer; txn < mib*pagesPerMiB/pagesPerTxn; txn += fillWriters {
+				check(putValues(client, fmt.Sprintf("%s%d/", prefix, txn), keysPerPage))
 			}
 		})
 	}
 	writers.Wait()
 }
 
-func putValues(client *clientv3.Client, prefix string) (err error) {
+func putValues(client *clientv3.Client, prefix string, keysPerPage int) (err error) {
 	var puts []clientv3.Op
-	for index := range valuesPerTxn {
-		puts = append(puts, clientv3.OpPut(fmt.Sprint(prefix, index), value(3700)))
+	for index := range pagesPerTxn * keysPerPage {
+		puts = append(puts, clientv3.OpPut(fmt.Sprint(prefix, index), value(usablePageBytes/keysPerPage-keyOverheadBytes)))
 	}
 	for range fillAttempts {
 		if _, err = send(client, clientv3.OpTxn(nil, puts, nil)); err == nil {
@@ -103,6 +109,7 @@ func load(endpoints, stopFile string) {
 			}
 		}()
 	}
+	go compactPeriodically(client)
 	fmt.Println()
 
 	var pending sync.WaitGroup
@@ -115,6 +122,21 @@ func load(endpoints, stopFile string) {
 	}
 	pending.Wait()
 	check(json.NewEncoder(os.Stdout).Encode(observed.summarize()))
+}
+
+// compactPeriodically writes the compaction key in each interval, and discards the history before its previous write.
+func compactPeriodically(client *clientv3.Client) {
+	previous := must(send(client, clientv3.OpGet(compactionKey))).Get().Header.Revision
+	for range time.Tick(compactionInterval) {
+		response, err := send(client, clientv3.OpPut(compactionKey, fmt.Sprint(previous)))
+		if err == nil {
+			ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+			_, err = client.Compact(ctx, previous)
+			cancel()
+			previous = response.Put().Header.Revision
+		}
+		log.Printf("requested a compaction; error: %v", err)
+	}
 }
 
 // measure sends one request. Writes and linearizable reads alternate.

@@ -37,7 +37,7 @@ func (r request) wasInterruptedAt(moment time.Time) bool {
 type history struct {
 	mutex    sync.Mutex
 	requests []request
-	// The moments at which a member stopped or the raft leader changed.
+	// The moments at which a member closed its connection or the raft leader changed.
 	interruptions []time.Time
 	term          uint64
 	elections     uint64
@@ -52,7 +52,7 @@ func (h *history) addRequest(done request) {
 func (h *history) addStop() {
 	h.mutex.Lock()
 	defer h.mutex.Unlock()
-	log.Print("a member stopped")
+	log.Print("a member closed its connection")
 	h.interruptions = append(h.interruptions, time.Now())
 }
 

@@ -1,9 +1,9 @@
 // Command impact has the tools of the benchmark that measures what clients notice of maintenance.
 //
-//	impact fill ENDPOINTS PREFIX MIB   writes this much data
-//	impact load ENDPOINTS STOP_FILE    sends requests until the file exists, and prints a summary
-//	impact disk FILE SWITCH_FILE       limits the speed of FILE while SWITCH_FILE exists
-//	impact evict PID FILE              removes a file that this process has mapped from the page cache
+//	impact fill ENDPOINTS PREFIX MIB N   writes this much data, with N keys in each page of the database
+//	impact load ENDPOINTS STOP_FILE      sends requests until the file exists, and prints a summary
+//	impact disk FILE SWITCH_FILE         limits the speed of FILE while SWITCH_FILE exists
+//	impact evict PID FILE                removes a file that this process has mapped from the page cache
 package main
 
 import (
@@ -15,8 +15,8 @@ import (
 func main() {
 	args := os.Args[1:]
 	switch {
-	case len(args) == 4 && args[0] == "fill":
-		fill(args[1], args[2], must(strconv.Atoi(args[3])))
+	case len(args) == 5 && args[0] == "fill":
+		fill(args[1], args[2], must(strconv.Atoi(args[3])), must(strconv.Atoi(args[4])))
 	case len(args) == 3 && args[0] == "load":
 		load(args[1], args[2])
 	case len(args) == 3 && args[0] == "disk":

@@ -13,16 +13,19 @@ use crate::sim::{Bucket, Model, given, wait_until, wait_within};
 use crate::{NEXT, PROJECT};
 
 const LIVE_MIB: u64 = 1024;
+/// With pages of 4 KiB, this makes a million keys.
+const KEYS_PER_PAGE: u64 = 4;
 /// Deleted data, which makes the files fragmented enough for `defrag_window`.
-const DELETED_MIB: u64 = 920;
+const DELETED_MIB: u64 = 1000;
 const DATABASE: &str = "/var/snap/etcd/current/member/snap/db";
 const CLIENT_UNIT: &str = "etcd/0";
 const TOOL: &str = "/root/impact";
 const STOP_FILE: &str = "/run/stop-load";
-const IDLE_TIME: Duration = Duration::from_secs(20);
+/// This includes one of the client's compactions.
+const IDLE_TIME: Duration = Duration::from_secs(45);
 /// The client continues for this long after an operation, whose writes may still be on their way to the disk.
 const TRAILING_TIME: Duration = Duration::from_secs(3);
-const DEFRAGMENTATION_TIMEOUT: Duration = Duration::from_secs(900);
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// The headings of the client's figures, with their keys in its summary.
 const FIGURES: [(&str, &str); 7] = [
@@ -45,6 +48,7 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
 
     bench.measure("idle", || std::thread::sleep(IDLE_TIME));
     let scheduled = bench.measure("defragmentation in `defrag_window`", || defragment_on_schedule(model));
+    assert!(are_small(model, "dbSize"), "a member has received a fragmented file");
     let baseline = bench.measure("baseline: `etcdctl defrag --cluster`", || {
         model.etcdctl(CLIENT_UNIT, "--command-timeout=5m defrag --cluster");
     });
@@ -62,10 +66,12 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     let unit = leader();
     bench.measure("full backup", || drop(model.run_action(&unit, &["create-backup"])));
     bench.measure("drill", || drop(model.run_action(&unit, &["verify-backup"])));
-    bench.measure("rolling restart", || await_healthy(model.configure("snapshot_count=2001"), 3));
+    bench.measure("rolling restart", || await_healthy(model.configure("snapshot_count=10001"), 3));
     bench.measure("a fourth unit joins", || await_healthy(model.add_units(1), 4));
 
-    let columns = [&["operation", "duration (s)"][..], &FIGURES.map(|(heading, _)| heading)].concat();
+    let columns =
+        [&["operation", "duration (s)"][..], &FIGURES.map(|(heading, _)| heading), &["peak memory (MiB)"]]
+            .concat();
     tell("impact", &columns, &bench.rows);
 }
 
@@ -82,8 +88,8 @@ impl Bench<'_> {
 
     fn fill(&self) {
         let model = self.model;
-        model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/deleted/ {DELETED_MIB}")));
-        model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/live/ {LIVE_MIB}")));
+        model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/deleted/ {DELETED_MIB} 1")));
+        model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/live/ {LIVE_MIB} {KEYS_PER_PAGE}")));
         model.etcdctl(CLIENT_UNIT, "--command-timeout=5m del --prefix /deleted/");
         model.run_action(CLIENT_UNIT, &["compact", "physical=true"]);
         wait_until("all members to finish the compaction", || {
@@ -102,18 +108,20 @@ impl Bench<'_> {
 
     /// Adds a row to the table, and returns the client's summary.
     fn measure_as_is(&mut self, name: &str, operation: impl FnOnce()) -> Value {
-        let (duration, output) = with_limited_disks(self.model, || {
+        let (duration, peak_mib, output) = with_limited_disks(self.model, || {
             let client = self.start_client();
-            let duration = seconds(operation);
+            let (duration, peak_mib) = with_peak_memory(self.model, || seconds(operation));
             std::thread::sleep(TRAILING_TIME);
             self.model.shell(CLIENT_UNIT, &format!("touch {STOP_FILE}"));
-            (duration, client.wait_with_output().unwrap())
+            (duration, peak_mib, client.wait_with_output().unwrap())
         });
-        let log = self.model.shell(CLIENT_UNIT, "grep -v '^{' /run/load.log | head -n 20");
+        let log =
+            self.model.shell(CLIENT_UNIT, "grep -v '^{' /run/load.log | uniq --check-chars=30 | head -n 60");
         let summary: Value = serde_json::from_slice(&output.stdout).expect(&log);
         eprintln!("{name}: {duration:.0} s, {summary}\n{log}");
         let mut row = vec![name.to_owned(), format!("{duration:.0}")];
         row.extend(FIGURES.map(|(_, key)| summary[key].to_string()));
+        row.push(peak_mib.to_string());
         self.rows.push(row);
         summary
     }
@@ -130,13 +138,8 @@ impl Bench<'_> {
 fn deploy() -> Model {
     let model = Model::with_host_programs(NEXT, &format!("{PROJECT}/tests/impact/path"));
     model.run(&["model-config", "disks=ext4"]);
-    let options = [
-        "certificate_authority=internal",
-        "quota_backend_bytes=4294967296",
-        "backup_schedule=yearly",
-        // With the default, the members would keep more of their logs in memory than one machine has.
-        "snapshot_count=2000",
-    ];
+    let options =
+        ["certificate_authority=internal", "quota_backend_bytes=4294967296", "backup_schedule=yearly"];
     model.deploy_etcd_with(3, options.map(|option| ["--config", option]).as_flattened());
     model.settle(3);
     for unit in model.units("etcd") {
@@ -165,7 +168,7 @@ fn endpoints(model: &Model) -> String {
 
 /// Whether this size is about that of the live data on every member.
 fn are_small(model: &Model, size: &str) -> bool {
-    statuses(model).iter().all(|member| member["Status"][size].as_u64().unwrap() >> 20 < LIVE_MIB * 21 / 20)
+    statuses(model).iter().all(|member| member["Status"][size].as_u64().unwrap() >> 20 < LIVE_MIB * 11 / 10)
 }
 
 fn with_limited_disks<T>(model: &Model, work: impl FnOnce() -> T) -> T {
@@ -179,6 +182,23 @@ fn with_limited_disks<T>(model: &Model, work: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Also returns the most memory that one server has used, without the cached pages of its database.
+fn with_peak_memory<T>(model: &Model, work: impl FnOnce() -> T) -> (T, u64) {
+    let sample = "for second in $(seq 3600); do \
+        rm /run/stop-sampling 2>/dev/null && break; \
+        grep -s RssAnon /proc/$(pgrep -ox etcd || echo 0)/status; sleep 1; done | awk '{ print $2 }' | sort -n | tail -1";
+    let units = model.units("etcd");
+    let samplers = Vec::from_iter(units.iter().map(|unit| model.start(&["ssh", unit, sample])));
+    let result = work();
+    let mut peak_kib = 0;
+    for (unit, sampler) in units.iter().zip(samplers) {
+        model.shell(unit, "touch /run/stop-sampling");
+        let printed = String::from_utf8(sampler.wait_with_output().unwrap().stdout).unwrap();
+        peak_kib = peak_kib.max(printed.trim().parse().unwrap());
+    }
+    (result, peak_kib >> 10)
+}
+
 /// A busy host makes the disks slower than their limit, so the results include their real speed.
 fn disk_speed(model: &Model) -> String {
     let write = "dd if=/dev/zero of=/root/zeros bs=4M count=125 oflag=direct && rm /root/zeros";
@@ -189,7 +209,7 @@ fn disk_speed(model: &Model) -> String {
 fn defragment_on_schedule(model: &Model) {
     assert!(!are_small(model, "dbSize"));
     model.configure("defrag_window=hourly");
-    wait_within("all files to shrink", DEFRAGMENTATION_TIMEOUT, || {
+    wait_within("all files to shrink", OPERATION_TIMEOUT, || {
         model.check_all().wait_idle("etcd");
         are_small(model, "dbSize")
     });
@@ -198,8 +218,8 @@ fn defragment_on_schedule(model: &Model) {
 /// A unit whose hook has stopped waiting for a slow member continues at its next `update-status`.
 fn await_healthy(model: &Model, members: usize) {
     let healthy = format!("active Healthy with {members} known peers");
-    wait_until("all units to be healthy", || {
-        model.wait_idle("etcd");
+    wait_within("all units to be healthy", OPERATION_TIMEOUT, || {
+        model.run(&["lab", "wait", "etcd", "--idle", "--timeout", "15m"]);
         model.check_all();
         model.units("etcd").iter().all(|unit| model.shown(unit).starts_with(&healthy))
     });
