@@ -86,9 +86,10 @@ image: machines needs-image sim ## build the image for booted machines (about 4 
 	@scripts/as-root $(JUJU_SIM) image
 
 # The charm without optimization, compiled incrementally. It is for the demo and for tests, never for deployment.
+# It has the features of the unit tests, including the checker, so that `make test` reuses its libraries.
 demo test test-one: export ETCD_CHARM := $(CURDIR)/.cache/quick.charm
 quick: needs-demo
-	@$(BUILD) --bin dispatch --bin juju-sim
+	@$(BUILD) --features against-etcd,etcd-charm-ports/testing,etcd-charm-rules/testing --bin dispatch --bin juju-sim
 	@scripts/pack quick
 
 demo: machines $(if $(filter full,$(MACHINES)),image) quick ## start a three-unit TLS cluster on this machine, and undo a deletion in it (MACHINES=full uses booted machines)
@@ -128,10 +129,11 @@ test-all: machines needs-test-all ## run all tests except the long ones: make te
 # The image and the largest crates each use only one processor, so they are made side by side. Nothing goes through the pipe;
 # the second attempt fails if the first one has. `make -n` would run a line that names $(MAKE) itself.
 BESIDE := $(MAKE)
-test-rest: machines needs-test-rest sim ## run the part of make test-all that make test skips: linters, tests against etcd 3.4 to 3.7, and all end-to-end tests on the packed charm
+test-rest: machines needs-test-rest sim ## run the part of make test-all that make test skips: linters, all generated cases, tests against etcd 3.4 to 3.7, and all end-to-end tests on the packed charm
 	@scripts/as-root $(JUJU_SIM) image >&2 | $(BESIDE) charm lint doc PLATFORM=$(ARCHITECTURE)
 	@scripts/as-root $(JUJU_SIM) image
 	@scripts/lint-python
+	@cargo test --locked --quiet --workspace --lib --features against-etcd -- decide::rig:: simulation::
 	@ETCD_TRACKS='3.4 3.6 3.7' scripts/test
 	@JUJU= IMITATE=4.0 scripts/integration -q
 

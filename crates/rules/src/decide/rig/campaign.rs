@@ -13,7 +13,8 @@ use std::time::Instant;
 use proptest::prelude::*;
 use proptest::test_runner::{TestError, TestRunner, contextualize_config};
 
-/// How much of a kind of sequence `cargo test` runs. `PROPTEST_CASES` and `PROPTEST_MAX_SHRINK_ITERS` override it.
+/// How much of a kind of sequence `cargo test` runs. `PROPTEST_CASES` and `PROPTEST_MAX_SHRINK_ITERS` override it,
+/// and `CASES_PERCENT` scales the cases.
 pub(super) struct Effort {
     pub cases: u32,
     pub max_shrink_iters: u32,
@@ -22,6 +23,8 @@ pub(super) struct Effort {
 impl Effort {
     pub fn config(self) -> ProptestConfig {
         let Effort { cases, max_shrink_iters } = self;
+        let percent = std::env::var("CASES_PERCENT").map_or(Ok(100), |text| text.parse::<u32>());
+        let cases = (cases * percent.expect("CASES_PERCENT is no number")).div_ceil(100);
         ProptestConfig { cases, max_shrink_iters, failure_persistence: None, ..ProptestConfig::default() }
     }
 }
