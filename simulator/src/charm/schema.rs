@@ -3,7 +3,7 @@
 //! silently ignore.
 
 use anyhow::{Result, bail};
-use regex::Regex;
+use regex_lite::Regex;
 use serde_json::{Map, Value};
 
 /// Checks the whole schema itself.

@@ -1,7 +1,7 @@
 //! Refresh timers (`refresh.timer`): `4:00-7:00`, `fri5,23:00-01:00`, `mon-wed,10:00,,sat,00:00~24:00/2`.
 //! Invariant: snapd accepts everything accepted here, and messages name the wrong part.
 
-use regex::Regex;
+use regex_lite::Regex;
 
 /// Checks a timer.
 ///
