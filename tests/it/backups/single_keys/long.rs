@@ -2,6 +2,7 @@
 
 mod edits;
 mod fields;
+mod picture;
 mod plain;
 
 use std::collections::BTreeMap;
