@@ -19,12 +19,20 @@ mod snapshots;
 
 use crate::sim::{add_to_table, given};
 
+const COLUMNS: [&str; 4] = ["what", "the charm", "compared to", "ratio"];
+/// The tables to which several tests add rows.
+const BACKUPS: &str = "backups";
+#[cfg(target_arch = "x86_64")]
+const READING: &str = "reading the change log";
+#[cfg(target_arch = "x86_64")]
+const RECORDING: &str = "recording the change log";
+
 /// Adds a text to the results. `scripts/fill-in` puts it wherever a page has a block of this name.
 fn figure(name: &str, text: &str) {
     add_to_table(&given("BENCH_RESULTS"), &format!("<!-- measured: {name} -->{text}<!-- end -->\n"));
 }
 
-/// Adds a table to the results. All columns after the first contain numbers.
+/// Adds a table to the results, or more rows to the table of this name. All columns after the first contain numbers.
 fn tell(name: &str, columns: &[&str], rows: &[Vec<String>]) {
     let line = |cells: &[String]| format!("| {} |\n", cells.join(" | "));
     let head: Vec<String> = columns.iter().map(|&column| column.to_owned()).collect();
@@ -32,6 +40,22 @@ fn tell(name: &str, columns: &[&str], rows: &[Vec<String>]) {
         (0..columns.len()).map(|at| if at == 0 { "---" } else { "---:" }.to_owned()).collect();
     let rows: String = rows.iter().map(|row| line(row)).collect();
     figure(name, &format!("\n\n{}{}{rows}\n", line(&head), line(&ruler)));
+}
+
+/// `pairs`: the charm's figure and the other one.
+fn row(what: &str, unit: &str, pairs: &[(f64, f64)]) -> Vec<String> {
+    let ratio = median(pairs.iter().map(|(charm, other)| charm / other));
+    vec![
+        what.to_owned(),
+        format!("{:.1} {unit}", median(pairs.iter().map(|pair| pair.0))),
+        format!("{:.1} {unit}", median(pairs.iter().map(|pair| pair.1))),
+        format!("{ratio:.3}"),
+    ]
+}
+
+/// The row for a figure that is compared with nothing.
+fn alone(what: &str, figure: f64, unit: &str) -> Vec<String> {
+    vec![what.to_owned(), format!("{figure:.0} {unit}"), String::new(), String::new()]
 }
 
 fn median(figures: impl IntoIterator<Item = f64>) -> f64 {

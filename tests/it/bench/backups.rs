@@ -3,13 +3,12 @@
 use std::time::Instant;
 
 use super::snapshots::RECORDS;
-use super::{figure, median, tell};
+use super::{BACKUPS, COLUMNS, alone, figure, row, tell};
 use crate::PRESENT;
 use crate::backups::cluster;
 use crate::sim::{Bucket, Model, S3};
 use crate::snapshots::fill;
 
-pub const COLUMNS: [&str; 4] = ["what", "the charm", "compared to", "ratio"];
 pub const UNIT: &str = "etcd/0";
 pub const MEMBER: &str = "https://127.0.0.1:2379";
 
@@ -32,16 +31,17 @@ scratch() {
     return 1
 }
 "#;
-const BACK_UP: &str = "etcdctl snapshot save by-hand.db >/dev/null 2>&1; gzip by-hand.db; \
-                       s3 -T by-hand.db.gz $url/backups/by-hand.db.gz; rm by-hand.db.gz";
-const RESTORE: &str = "s3 $url/backups/by-hand.db.gz | gunzip > by-hand.db; \
+/// Like the charm, this compresses with level 1 of zstd on three threads.
+const BACK_UP: &str = "etcdctl snapshot save by-hand.db >/dev/null 2>&1; zstd -q -1 -T3 --rm by-hand.db; \
+                       s3 -T by-hand.db.zst $url/backups/by-hand.db.zst; rm by-hand.db.zst";
+const RESTORE: &str = "s3 $url/backups/by-hand.db.zst | zstd -qd > by-hand.db; \
                        /snap/etcd/current/bin/etcdutl snapshot restore by-hand.db --data-dir data 2>/dev/null; scratch";
 
 #[test]
 fn a_large_database_is_timed_beside_the_same_work_by_hand() {
     let rows = full_backups(2048);
     headline("full backup of 2 GiB", &rows[0]);
-    tell("backups of 2 GiB", &COLUMNS, &rows);
+    tell(BACKUPS, &COLUMNS, &rows);
 }
 
 /// Once the service has done its first backup and drill, and is idle.
@@ -70,26 +70,10 @@ pub fn seconds<T>(work: impl FnOnce() -> T) -> f64 {
     begun.elapsed().as_secs_f64()
 }
 
-/// `pairs`: the charm's figure and the other one.
-pub fn row(what: &str, unit: &str, pairs: &[(f64, f64)]) -> Vec<String> {
-    let ratio = median(pairs.iter().map(|(charm, other)| charm / other));
-    vec![
-        what.to_owned(),
-        format!("{:.1} {unit}", median(pairs.iter().map(|pair| pair.0))),
-        format!("{:.1} {unit}", median(pairs.iter().map(|pair| pair.1))),
-        format!("{ratio:.3}"),
-    ]
-}
-
 pub fn memory(model: &Model, what: &str) -> Vec<String> {
     let line = "awk '/VmHWM/ { print $2 }' /proc/$(systemctl show -p MainPID --value etcd-backup)/status";
     let mib = model.shell(UNIT, line).trim().parse::<f64>().unwrap() / 1024.0;
     alone(&format!("the service's peak memory, {what}"), mib, "MiB")
-}
-
-/// The row for a figure that is compared with nothing.
-pub fn alone(what: &str, figure: f64, unit: &str) -> Vec<String> {
-    vec![what.to_owned(), format!("{figure:.0} {unit}"), String::new(), String::new()]
 }
 
 /// Adds the two figures of a row to the results, as `NAME` and `NAME, beside`.

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::footprint::peaks;
-use super::{median, tell};
+use super::{BACKUPS, COLUMNS, alone, median, row, tell};
 use crate::PRESENT;
 use crate::backups::cluster;
 use crate::sim::Model;
@@ -41,12 +41,9 @@ fn the_comparison_of_members_is_timed_beside_etcdctl() {
         by_hand.push(begun.elapsed().as_secs_f64());
     }
     let [action, by_hand] = [action, by_hand].map(median);
-    let row = vec![
-        format!("3 × {MIB} MiB"),
-        format!("{action:.2}"),
-        format!("{by_hand:.2}"),
-        format!("{:.2}", action / by_hand),
-        format!("{:.0} MiB", peaks(&model)["action checkup"]),
+    let rows = [
+        row(&format!("`checkup`, 3 × {MIB} MiB"), "s", &[(action, by_hand)]),
+        alone("memory of `checkup`", peaks(&model)["action checkup"], "MiB"),
     ];
-    tell("comparing", &["databases", "`checkup` (s)", "by hand (s)", "ratio", "memory"], &[row]);
+    tell(BACKUPS, &COLUMNS, &rows);
 }

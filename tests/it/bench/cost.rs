@@ -3,9 +3,9 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::backups::{COLUMNS, UNIT, alone, memory, row, seconds};
+use super::backups::{UNIT, memory, seconds};
 use super::log::{move_store_away, stored, with_directory};
-use super::{median, tell};
+use super::{COLUMNS, RECORDING, alone, median, row, tell};
 use crate::backups::put;
 use crate::sim::{Bucket, Model, S3, wait_until};
 
@@ -29,10 +29,10 @@ fn an_old_directory_is_compared_with_a_new_one() {
     let old = processor_ms(&model);
     start_with_more_days(53);
     let rows = [
-        row("the service's processor time a second, with a week", "ms", &[(old, new)]),
-        memory(&model, "60 days"),
+        row("the service's processor time a second, old directory", "ms", &[(old, new)]),
+        memory(&model, "directory of 60 days"),
     ];
-    tell("an old directory", &COLUMNS, &rows);
+    tell(RECORDING, &COLUMNS, &rows);
 }
 
 #[test]
@@ -61,11 +61,11 @@ fn an_old_bucket_is_compared_with_a_new_one() {
     });
     relay.kill().and_then(|()| relay.wait()).unwrap();
     let rows = [
-        row("`restore revision=latest check=true`", "s", &[(old_restore, new_restore)]),
-        row("`list-changes`", "s", &[(old_changes, new_changes)]),
-        alone("from a restart of the service until a write is in the store", first_upload, "s"),
+        row("`restore revision=latest check=true`, old bucket", "s", &[(old_restore, new_restore)]),
+        row("`list-changes`, old bucket", "s", &[(old_changes, new_changes)]),
+        alone("from a restart of the service until a write is in the old bucket", first_upload, "s"),
     ];
-    tell("an old bucket", &COLUMNS, &rows);
+    tell(RECORDING, &COLUMNS, &rows);
 }
 
 /// A restore raises the revision, which leaves room for earlier ones.

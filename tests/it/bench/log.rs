@@ -1,10 +1,8 @@
 //! Compares the log, and what is rebuilt from it, with the least that the same work takes.
 
-use super::backups::{
-    BY_HAND, COLUMNS, MEMBER, UNIT, alone, headline, memory, restore, row, seconds, with_store,
-};
+use super::backups::{BY_HAND, MEMBER, UNIT, headline, memory, restore, seconds, with_store};
 use super::footprint::peaks;
-use super::{median, tell};
+use super::{COLUMNS, READING, RECORDING, alone, median, row, tell};
 use crate::backups::{cluster, put};
 use crate::sim::{Bucket, Kind, Model, S3, given, run_script, wait_until};
 use crate::{COMING_ETCD, PRESENT};
@@ -30,7 +28,7 @@ const BARE_LOOP: &str = "scratch --unsafe-no-fsync --snapshot-count 10000 --max-
 fn a_restore_from_a_long_log_is_timed_beside_a_bare_loop() {
     let rows = a_long_log();
     headline("a million revisions", &rows[0]);
-    tell("a long log", &COLUMNS, &rows);
+    tell(READING, &COLUMNS, &rows);
 }
 
 #[test]
@@ -43,17 +41,17 @@ fn a_restore_from_a_short_log_is_timed_beside_writing_it() {
     let check = || model.run_action(UNIT, &["restore", "check=true", "revision=latest"]);
     let replaying = median((0..3).map(|_| seconds(check)));
     let row = row("rebuilding 60,000 revisions", "s", &[(replaying, writing)]);
-    tell("a short log", &COLUMNS, &[row]);
+    tell(READING, &COLUMNS, &[row]);
 }
 
 #[test]
 fn backupctl_is_timed_beside_unpacking_the_same_objects() {
-    tell("a restore without Juju", &COLUMNS, &to_a_file());
+    tell(READING, &COLUMNS, &to_a_file());
 }
 
 #[test]
 fn a_week_of_changes_is_listed_beside_unpacking_it() {
-    tell("a week of changes", &COLUMNS, &a_week_of_changes());
+    tell(READING, &COLUMNS, &a_week_of_changes());
 }
 
 #[test]
@@ -67,7 +65,7 @@ fn an_hour_of_changes_is_listed_beside_checking_a_restore() {
         let checking = seconds(|| model.run_action(UNIT, &["restore", "check=true", "revision=latest"]));
         pairs.push((listing, checking));
     }
-    tell("an hour of changes", &COLUMNS, &[row("`list-changes` over the last hour", "s", &pairs)]);
+    tell(READING, &COLUMNS, &[row("`list-changes` over the last hour", "s", &pairs)]);
 }
 
 #[test]
@@ -88,9 +86,10 @@ fn the_memory_of_listing_changes_is_measured_on_a_large_database() {
     let found = model.run_action(UNIT, &["list-changes"]);
     assert_has_earlier_values(&found);
     assert!(found["output"].to_string().contains("/app/settings: replicas"), "{found}");
-    let memory = alone("memory of `list-changes`", peaks(&model)["action list-changes"], "MiB");
-    tell("changes of a large database", &COLUMNS, &[memory]);
-    tell("one value of a large database", &COLUMNS, &get_beside_restore(&model));
+    let memory =
+        alone("memory of `list-changes`, large database", peaks(&model)["action list-changes"], "MiB");
+    tell(READING, &COLUMNS, &[memory]);
+    tell(READING, &COLUMNS, &get_beside_restore(&model));
 }
 
 fn get_beside_restore(model: &Model) -> [Vec<String>; 2] {
@@ -119,12 +118,12 @@ fn assert_has_earlier_values(found: &serde_json::Value) {
 
 #[test]
 fn the_delay_of_the_log_is_measured() {
-    tell("the log", &COLUMNS, &the_log());
+    tell(RECORDING, &COLUMNS, &the_log());
 }
 
 #[test]
 fn a_large_deletion_is_timed_beside_a_bare_watcher() {
-    tell("a large deletion", &COLUMNS, &[PRESENT, COMING_ETCD].map(large_deletion).concat());
+    tell(RECORDING, &COLUMNS, &[PRESENT, COMING_ETCD].map(large_deletion).concat());
 }
 
 /// One unit whose service has done its first backup and drill, in /srv/backups.
@@ -227,7 +226,7 @@ fn a_week_of_changes() -> Vec<Vec<String>> {
     let by_hand = seconds(|| model.shell(UNIT, unpack));
     vec![
         row("`list-changes` over a week", "s", &[(week, by_hand)]),
-        alone("its memory", peaks(&model)["action list-changes"], "MiB"),
+        alone("memory of `list-changes` over a week", peaks(&model)["action list-changes"], "MiB"),
     ]
 }
 
@@ -284,7 +283,11 @@ fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
     assert!(!stored(&last).contains("hole"));
     let version = kind.channel.trim_end_matches("/stable");
     vec![
-        alone(&format!("until the store lists it, etcd {version}"), median(delays), "s"),
+        alone(
+            &format!("from a large deletion until the store lists it, etcd {version}"),
+            median(delays),
+            "s",
+        ),
         row(&format!("the server's processor time, etcd {version}"), "s", &costs),
         memory(&model, &format!("recording it after a restart, etcd {version}")),
     ]

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::footprint::peaks;
-use super::{median, tell};
+use super::{BACKUPS, COLUMNS, alone, row, tell};
 use crate::PRESENT;
 use crate::sim::Model;
 use crate::snapshots::fill;
@@ -15,9 +15,9 @@ const SIZES: [(u64, usize); 2] = [(200, 3), (2048, 1)];
 pub const RECORDS: &str = r#""".join('{"uid":"%s","name":"pod-%d","phase":"Running","address":"10.1.%d.%d"}\n'
     % (os.urandom(16).hex(), n, n % 250, n % 199) for n in range(12000))[:1 << 20].encode()"#;
 
-/// etcdctl can only write to a file, so gzip has to run after it.
+/// etcdctl can only write to a file, so gzip has to run after it. The action uses the same level.
 const BY_HAND: &str = "set -e; . /etc/profile.d/etcd.sh; etcdctl snapshot save /root/by-hand.db >/dev/null 2>&1; \
-                       gzip /root/by-hand.db; rm /root/by-hand.db.gz";
+                       gzip -2 /root/by-hand.db; rm /root/by-hand.db.gz";
 
 #[test]
 fn snapshots_are_timed_beside_etcdctl_and_gzip() {
@@ -30,18 +30,12 @@ fn snapshots_are_timed_beside_etcdctl_and_gzip() {
         fill(&model, there..size, RECORDS);
         there = size;
         let pairs: Vec<(f64, f64)> = (0..times).map(|_| pair(&model)).collect();
-        let ratio = median(pairs.iter().map(|(action, hand)| action / hand));
-        let seconds = median(pairs.iter().map(|pair| pair.0));
-        vec![
-            format!("{size} MiB"),
-            format!("{seconds:.1}"),
-            format!("{:.1}", median(pairs.iter().map(|pair| pair.1))),
-            format!("{ratio:.3}"),
-            format!("{:.1} MiB", peaks(&model)["action snapshot"]),
+        [
+            row(&format!("`snapshot`, {size} MiB"), "s", &pairs),
+            alone(&format!("memory of `snapshot`, {size} MiB"), peaks(&model)["action snapshot"], "MiB"),
         ]
     });
-    let columns = ["database", "action (s)", "by hand (s)", "ratio", "memory"];
-    tell("snapshots", &columns, &rows);
+    tell(BACKUPS, &COLUMNS, rows.as_flattened());
 }
 
 fn pair(model: &Model) -> (f64, f64) {
