@@ -168,7 +168,7 @@ deny: needs-deny ## check the dependencies' licenses, versions and sources (deny
 advisories: needs-advisories ## check the dependencies against the RustSec advisories (fetched from GitHub)
 	@$(DENY) advisories
 
-release-check: ## run everything that must pass before a release: the dependency checks, make test-all and the long tests
+release-check: ## run the checks for a release: the dependency checks, make test-all and the long tests
 	@$(MAKE) --keep-going deny advisories test-all integration test-versions test-full faults
 
 bench: machines needs-bench sim ## measure deployments, backups, restores, the impact on clients, memory and size (BENCH=footprint runs one part)

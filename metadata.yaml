@@ -5,7 +5,8 @@ description: |
   etcd is the key-value store in which Kubernetes, Vault and other systems keep their state. This charm deploys etcd on
   machines as a single cluster with TLS everywhere, provides clients with credentials, and reports the cluster's health.
   It also handles day-two operations: snapshots and restores, rolling upgrades, certificate rotation, and recovery from
-  failed members or a lost quorum.
+  failed members or a lost quorum. Continuous backups record every write, so you can restore to a point in time, or undo
+  a deletion or a wrong edit while the cluster keeps serving.
 
   The charm needs a certificate authority: either set `certificate_authority=internal`, or relate a certificate
   provider. Use `juju refresh` to replace the Python charm of the same name with this charm.
