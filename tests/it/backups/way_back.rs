@@ -28,6 +28,11 @@ mod long {
         refresh_and_refresh_back("e088f240.charm");
     }
 
+    #[test]
+    fn a_cluster_of_0_7_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
+        refresh_and_refresh_back("da55205b.charm");
+    }
+
     fn refresh_and_refresh_back(package: &str) {
         let model = Model::new(PRESENT);
         let released = given("RELEASED_CHARMS").join(package);
