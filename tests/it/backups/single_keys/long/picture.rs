@@ -32,7 +32,9 @@ fn the_picture_shows_a_real_undo_of_kubectl_apply() {
     for shown in [&["output:", MORE][..], &["next:", "output:", MORE], &["changed:", MORE]] {
         let printed = model.run(&Vec::from_iter(command.split_whitespace().skip(1)));
         let shown = Vec::from_iter(shown.iter().map(ToString::to_string));
-        session.push(format!("$ {command}\n{}", for_page(&printed, &shown).join("\n")));
+        // How the creation of the objects is listed depends on its timing.
+        let excerpt = printed.split("  Created objects").next().unwrap();
+        session.push(format!("$ {command}\n{}", for_page(excerpt, &shown).join("\n")));
         let results: Value = yaml_serde::from_str(&printed).unwrap();
         command = results.get("next").map_or("", text).trim().to_owned();
     }
