@@ -65,6 +65,8 @@ fn created(model: &Model, unit: &str) -> String {
 mod long {
     use std::process::Child;
 
+    use serde_json::Value;
+
     use super::*;
     use crate::network::address;
     use crate::on_kinds;
@@ -88,7 +90,7 @@ mod long {
         fn start(model: &Model) -> Held<'_> {
             let hold = "strace -f -o /run/held -p $(pgrep -x etcd) -e trace=/^rename \
                 -e inject=/^rename:delay_enter=600s 2>/run/tracer & \
-                within 'rm /run/release 2>/dev/null'; kill -9 $!; rm /run/held /run/tracer";
+                within '[ -e /run/release ]'; kill -9 $!; rm /run/release /run/held /run/tracer";
             let tracer = model.watch(UNIT, hold);
             wait_until("strace", || model.shell(UNIT, "cat /run/tracer || true").contains("attached"));
             // With this schedule, the open window always began an hour ago.
@@ -106,6 +108,13 @@ mod long {
     /// Only [`UNIT`] is due in the next window: the first unit leads, and the third one is not fragmented.
     fn fragment_for_one_unit(model: &Model) {
         fragment(model);
+        // etcd counts freed pages only at a later write.
+        wait_until("the unused space to show", || {
+            model.etcdctl(UNIT, "put tick tock");
+            let all: Vec<Value> =
+                serde_json::from_str(&model.etcdctl(UNIT, "endpoint status --cluster -w json")).unwrap();
+            all.iter().all(|member| member["Status"]["dbSizeInUse"].as_u64().unwrap() < 10 << 20)
+        });
         model.etcdctl("etcd/2", "--command-timeout=1m defrag");
         let leader = model.raft_leader(&model.units("etcd"));
         let first = model.etcdctl("etcd/0", "member list | grep etcd0 | cut -d, -f1");
@@ -123,11 +132,10 @@ mod long {
         model.settle(3);
         fragment_for_one_unit(model);
         let watch = format!(
-            ". /etc/profile.d/etcd.sh; ETCDCTL_ENDPOINTS=https://{}:2379 timeout 300 etcdctl watch quorum >/run/watched & \
-            within 'grep -qs kept /run/watched'; seen=$?; kill $!; exit $seen",
+            ". /etc/profile.d/etcd.sh; ETCDCTL_ENDPOINTS=https://{}:2379 exec etcd.etcdctl watch quorum >/run/watched",
             address(model, UNIT)
         );
-        let mut client = model.watch("etcd/2", &watch);
+        let mut client = model.start(&["ssh", "etcd/2", &watch]);
         let connections = format!("ss -Htnp state established dst {}:2379", address(model, UNIT));
         let is_connected = || model.shell("etcd/2", &connections).contains("etcdctl");
         wait_until("a client", is_connected);
@@ -142,8 +150,9 @@ mod long {
         held.release();
 
         model.wait_idle(UNIT);
-        assert!(client.wait().unwrap().success(), "the client has not come back");
-        assert!(database_mib(model, UNIT) < 10);
+        wait_until("the client to return", || model.shell("etcd/2", "cat /run/watched").contains("kept"));
+        client.kill().and_then(|()| client.wait()).unwrap();
+        assert!(database_mib(model, UNIT) < UNUSED_MIB / 2);
         assert_eq!(model.shell(UNIT, &format!("test ! -e {PLANNED_STOP} && nft list tables")), "");
         let keys = model.etcdctl(UNIT, "get large --prefix --keys-only | grep -c large");
         assert_eq!(keys, format!("{BUSY_WRITES}\n"));
@@ -171,7 +180,7 @@ mod long {
         held.release();
         wait_until("the filter to expire", || accepts_clients_from(model, "etcd/0"));
         model.etcdctl(UNIT, "put member back");
-        assert!(database_mib(model, UNIT) < 10);
+        assert!(database_mib(model, UNIT) < UNUSED_MIB / 2);
         model.attempt(&["resolved", UNIT]);
         model.settle(3);
 
