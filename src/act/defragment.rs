@@ -37,15 +37,12 @@ pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Too
         let progress = Reason::in_progress(Step::Defragment(mode).to_string());
         tools.status_set(&progress.status()).await.context("cannot set the status")?;
         attempt.started_s = Some(clock::now_s());
-        attempt.drain_failure = None;
         attempt.save_with(Some(INTERRUPTED.to_owned()))?;
         in_planned_stop(status, async {
             if mode == Defragmentation::AfterRestart {
                 restart(world).await?;
             }
-            let drained = Box::pin(drain::without_clients(world, shrink(world))).await;
-            attempt.drain_failure = drained.failure;
-            drained.result
+            Box::pin(drain::without_clients(world, shrink(world))).await
         })
         .await
     })

@@ -10,22 +10,20 @@ use etcd_charm_rules::world::World;
 
 use super::membership::own;
 
-pub(super) struct Drained<T> {
-    pub result: T,
-    /// Why clients stayed connected during the work.
-    pub failure: Option<String>,
-}
-
 /// The work is also done on a machine that cannot keep clients away, because delayed requests cost less than a full
 /// database.
-pub(super) async fn without_clients<T>(world: &World, work: impl Future<Output = T>) -> Drained<T> {
-    match close_client_port(world).await {
-        Ok(filter) => {
-            let failure = filter.close_connections().await.err().map(report);
-            Drained { failure, result: filter.hold_during(work).await }
+pub(super) async fn without_clients<T>(world: &World, work: impl Future<Output = T>) -> T {
+    let filter = match close_client_port(world).await {
+        Ok(filter) => filter,
+        Err(error) => {
+            tracing::warn!("cannot close the client port, so requests to this member will wait: {error:#}");
+            return work.await;
         }
-        Err(error) => Drained { failure: Some(report(error)), result: work.await },
+    };
+    if let Err(error) = filter.close_connections().await {
+        tracing::warn!("cannot disconnect the clients, so requests to this member will wait: {error:#}");
     }
+    filter.hold_during(work).await
 }
 
 async fn close_client_port(world: &World) -> Result<PortFilter> {
@@ -36,9 +34,4 @@ async fn close_client_port(world: &World) -> Result<PortFilter> {
     let filter = PortFilter { port, exempt_address: endpoint.ip() };
     filter.apply().await?;
     Ok(filter)
-}
-
-fn report(error: anyhow::Error) -> String {
-    tracing::warn!("cannot keep clients away from this member: {error:#}");
-    format!("{error:#}")
 }

@@ -52,6 +52,10 @@ async fn defragment(call: Call<'_>, seen: &Seen) -> Result<Report> {
         database_bytes(world).await.map_or_else(|error| format!("unknown: {error:#}"), |it| it.to_string());
     report.results.insert("before-bytes".to_owned(), before.to_string());
     report.results.insert("after-bytes".to_owned(), after);
+    if !world.host.software.has_nftables {
+        let warning = "requests to the member had to wait; install the nftables package to avoid that";
+        report.results.insert("warning".to_owned(), warning.to_owned());
+    }
     Ok(report)
 }
 

@@ -55,6 +55,7 @@ pub(super) async fn look() -> Result<Host> {
             snap,
             unready,
             source: None,
+            has_nftables: host::PortFilter::is_installed(),
             package: host::package::is_installed()
                 .context("cannot tell whether the Debian etcd package is installed")?,
             releases,

@@ -52,6 +52,7 @@ impl LastCheck {
                     | Warning::Fragmented { .. }
                     | Warning::InMaintenance { .. }
                     | Warning::NotDefragmented { .. }
+                    | Warning::NoNftables
                     | Warning::Crashing { .. }
                     | Warning::DiskFilling { .. }
                     | Warning::WalFillsDisk { .. }

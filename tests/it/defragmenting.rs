@@ -39,8 +39,8 @@ pub fn on_schedule(model: &Model, below_mib: u64) {
     model.settle(units.len());
     for (unit, before) in units.iter().zip(servers) {
         assert_eq!(model.server_pid(unit), before, "{unit} was restarted");
-        assert!(!model.shown(unit).contains("nftables"));
     }
+    assert!(!model.log().contains("requests to this member will wait"));
 }
 
 /// Runs a printed command, which must replace the server and the database file of every unit.
@@ -51,7 +51,6 @@ pub fn on_request(model: &Model, command: &str) {
     model.paste(command);
     for (unit, (server, file)) in units.iter().zip(before) {
         let (new_server, new_file) = state(unit);
-        assert!(!model.shown(unit).contains("nftables"));
         assert!(new_server != server && new_file != file, "{unit} was not restarted and defragmented");
     }
     model.check_all().settle(units.len());
@@ -186,9 +185,9 @@ mod long {
 
         model.shell(UNIT, "rm $(command -v nft)");
         let file = created(model, UNIT);
-        model.run_action(UNIT, &RESTART);
+        assert!(model.run_action(UNIT, &RESTART)["warning"].to_string().contains("nftables"));
         assert_ne!(created(model, UNIT), file);
-        assert!(model.shown(UNIT).contains("cannot run nft: it is not installed"));
+        assert!(model.shown(UNIT).contains("install the nftables package"));
 
         writer.stop(RESTART_MS);
         assert_eq!(model.run_action(UNIT, &["checkup"])["checks"]["same-data"], "ok");

@@ -72,7 +72,6 @@ const TIMED: &[fn(&World) -> Option<u64>] = &[
     certificates::deadlines::next_s,
     certificates::notice::ends_s,
     certificates::related_authority::due_s,
-    defragmentation::drain_warning_ends_s,
     defragmentation::opens_s,
     port_trust::due_s,
     healing::note_ends_s,

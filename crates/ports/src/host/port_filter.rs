@@ -4,6 +4,7 @@
 //! cannot admit anything that the machine's firewall denies, because a packet has to pass every table.
 
 use std::net::IpAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -11,6 +12,7 @@ use anyhow::ensure;
 use crate::process::{ProcessError, Run};
 use crate::retry::insist;
 
+const NFT: &str = "/usr/sbin/nft";
 const TABLE: &str = "inet etcd_charm";
 const LIFETIME_S: u64 = 20;
 /// A handshake that began before the filter may still complete.
@@ -27,6 +29,11 @@ pub struct PortFilter {
 }
 
 impl PortFilter {
+    /// Whether this machine has the nftables package.
+    pub fn is_installed() -> bool {
+        Path::new(NFT).exists()
+    }
+
     /// Refuses new connections. Replaces an earlier filter atomically.
     pub async fn apply(&self) -> Result<(), ProcessError> {
         replace_table(&self.table()).await
@@ -92,5 +99,5 @@ impl PortFilter {
 /// Deleting a table that does not exist is an error, so the transaction adds it first.
 async fn replace_table(definition: &str) -> Result<(), ProcessError> {
     let script = format!("add table {TABLE}\ndelete table {TABLE}\n{definition}\n");
-    Run::new("nft").args(["--file", "-"]).stdin(script).output().await.map(drop)
+    Run::new(NFT).args(["--file", "-"]).stdin(script).output().await.map(drop)
 }

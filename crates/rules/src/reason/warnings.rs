@@ -214,14 +214,12 @@ reasons! {
             not defragmented either, because it waits for all other members.",
         remedy: "Fix the cause. The charm tries each member at most once per window. To retry sooner, run \
             `restart defrag=true` or `defrag`. The warning lasts until the file is no longer fragmented.";
-    NotDrained { why: String = "cannot run nft: it is not installed" }
-        Active: "a defragmentation may have delayed clients: {why}; check that nftables is installed and works",
-        short: "a defragmentation may have delayed clients",
-        next: "check nftables",
-        meaning: "The charm could not close the client port while it defragmented this member, so requests to \
-            the member waited or failed. The warning is shown for a day.",
+    NoNftables
+        Active: "defrag_window will delay clients: install the nftables package",
+        meaning: "Without `nft`, the charm cannot keep clients away from this member while it is defragmented, \
+            so their requests wait or fail.",
         remedy: "Run `juju exec --application etcd -- apt-get install -y nftables`. Its service does not need \
-            to be enabled. The kernel must support `nf_tables` and `ss --kill`.";
+            to be enabled.";
     OtherStarters { names: String = "watchdog.service" }
         Active: "etcd is also started by {names}: systemctl disable --now {names}, or remove etcd from that \
             service",

@@ -13,8 +13,6 @@ pub struct DefragmentationRecord {
     pub started_s: Option<u64>,
     /// Why the last attempt failed, until the file no longer needs a defragmentation.
     pub failure: Option<String>,
-    /// Why clients could not be kept away from the member during the last attempt.
-    pub drain_failure: Option<String>,
 }
 
 impl DefragmentationRecord {

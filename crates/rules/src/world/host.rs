@@ -52,6 +52,8 @@ pub struct Software {
     pub source: Option<Source>,
     /// Debian's package of etcd is installed too.
     pub package: bool,
+    /// Whether `nft` is installed, which keeps clients away during a defragmentation.
+    pub has_nftables: bool,
     /// Upstream releases, which can run instead of the snap.
     pub releases: Releases,
     /// What this charm has set in snapd.

@@ -38,7 +38,7 @@ pub fn all(w: &World) -> Vec<Warning> {
         monitor::note(w),
         monitoring::refused(w),
         defragmentation::note(w),
-        defragmentation::drain_warning(w),
+        defragmentation::missing_nftables(w),
         spent_window(w),
         ignored_window(w),
         storage::growth::note(w),

@@ -124,6 +124,7 @@ fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
             unready: None,
             source: Some(Source::Channel("3.4/stable".parse().unwrap())),
             package: false,
+            has_nftables: true,
             releases: Releases::default(),
             snapd: SnapdRecord::default(),
             snapd_says: SnapdSays::nothing("it was not asked"),

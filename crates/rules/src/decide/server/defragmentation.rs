@@ -11,7 +11,6 @@ use crate::step::{Defragmentation, Step, StepKind};
 use crate::world::World;
 
 const WINDOW_S: u64 = 3600;
-const DRAIN_WARNING_S: u64 = 86_400;
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     let own = w.own_voter()?;
@@ -116,16 +115,9 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     Some(Warning::NotDefragmented { why: why.to_owned() })
 }
 
-/// Explains the requests that the last defragmentation may have delayed.
-pub(crate) fn drain_warning(w: &World) -> Option<Warning> {
-    drain_warning_ends_s(w)?;
-    Some(Warning::NotDrained { why: w.host.member.defragmentation.drain_failure.clone()? })
-}
-
-pub(crate) fn drain_warning_ends_s(w: &World) -> Option<u64> {
-    let last = &w.host.member.defragmentation;
-    let started_s = last.started_s.filter(|_| last.drain_failure.is_some())?;
-    (w.now_s.abs_diff(started_s) < DRAIN_WARNING_S).then_some(started_s + DRAIN_WARNING_S)
+pub(crate) fn missing_nftables(w: &World) -> Option<Warning> {
+    opens_s(w)?;
+    (w.last_known().len() > 1 && !w.host.software.has_nftables).then_some(Warning::NoNftables)
 }
 
 #[cfg(test)]
@@ -177,14 +169,12 @@ mod tests {
     }
 
     #[test]
-    fn a_defragmentation_with_connected_clients_is_reported_for_a_day() {
+    fn missing_nftables_is_reported_as_soon_as_a_window_is_set() {
         let mut w = settled(1, &three());
-        w.host.member.defragmentation.started_s = Some(w.now_s);
-        assert_eq!(drain_warning(&w), None);
-        w.host.member.defragmentation.drain_failure = Some("no nft".into());
-        assert_eq!(drain_warning(&w), Some(Warning::NotDrained { why: "no nft".into() }));
-        w.now_s += DRAIN_WARNING_S;
-        assert_eq!(drain_warning(&w), None);
+        w.host.software.has_nftables = false;
+        assert_eq!(missing_nftables(&w), None);
+        w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("Sun 12:00");
+        assert_eq!(missing_nftables(&w), Some(Warning::NoNftables));
     }
 
     #[test]

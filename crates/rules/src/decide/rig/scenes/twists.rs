@@ -81,6 +81,7 @@ pub(super) const TOLD: [Twist; 42] = [
     twist("some of a monitor service is there", |w| w.host.daemons.monitor = Some(Default::default())),
     twist("the window for defragmentation is open, and this member needs one", |w| {
         w.etcd.fragmented.extend(w.own_status().map(|own| own.member));
+        w.host.software.has_nftables = false;
         w.etcd.maintained_by = w.peers.units.keys().next().cloned();
         if let Ok(options) = &mut w.juju.options {
             options.defrag_window = crate::options::Calendar::parse("hourly");
