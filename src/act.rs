@@ -128,6 +128,9 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::MakeDataDirectories => Ok(files::make_data_directories(&world.host.disk.place)?),
         Step::RewriteDatabase => defragment::rewrite_database(world).await,
         Step::Defragment(mode) => Box::pin(defragment::own_member(*mode, world, tools)).await,
+        Step::NotePostponedDefragmentation(why) => {
+            Ok(world.host.member.defragmentation.save_postponed(why)?)
+        }
         Step::ForgetFailedDefragmentation => Ok(world.host.member.defragmentation.save_with(None)?),
         Step::CompactFullDatabase => Box::pin(no_space::compact(world)).await,
         Step::MeasureFullDatabase => Box::pin(no_space::measure(world)).await,

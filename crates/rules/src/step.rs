@@ -236,6 +236,9 @@ pub enum Step {
     /// Forget why the last defragmentation failed, because the file no longer needs one.
     #[display("Clearing the warning about a failed defragmentation")]
     ForgetFailedDefragmentation,
+    /// Record why the open window cannot defragment this member now, for a warning after the window.
+    #[display("Postponing the defragmentation: {_0}")]
+    NotePostponedDefragmentation(String),
     /// Compact the full database to its current revision, once the change log has that revision.
     #[display("Compacting the full database")]
     CompactFullDatabase,

@@ -13,11 +13,23 @@ pub struct DefragmentationRecord {
     pub started_s: Option<u64>,
     /// Why the last attempt failed, until the file no longer needs a defragmentation.
     pub failure: Option<String>,
+    /// Why a window has not tried the member although its file was fragmented.
+    pub postponed: Option<String>,
 }
 
 impl DefragmentationRecord {
     /// Saves the record durably with this outcome.
     pub fn save_with(&self, failure: Option<String>) -> Result<()> {
-        StateFile::Defragmentation.write_record(&DefragmentationRecord { failure, ..self.clone() })
+        StateFile::Defragmentation.write_record(&DefragmentationRecord {
+            started_s: self.started_s,
+            failure,
+            postponed: None,
+        })
+    }
+
+    /// Saves why the open window has not tried the member so far.
+    pub fn save_postponed(&self, why: &str) -> Result<()> {
+        StateFile::Defragmentation
+            .write_record(&DefragmentationRecord { postponed: Some(why.to_owned()), ..self.clone() })
     }
 }

@@ -142,7 +142,9 @@ fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
     let was_slow = w.attempts.run_age_s >= SLOW_S && starts.into_iter().any(|step| w.attempts.done(step));
     // The others may have tried a new peer port just while the server was down.
     let was_missed = w.attempts.done(StepKind::RestartService) && w.own_record().next_peer_url.is_some();
-    let wakes = was_slow || was_missed || w.attempts.done(StepKind::LiftFence) || no_space::has_progressed(w);
+    // The next member of a defragmentation window would wait for `update-status` too.
+    let ends_turn = w.attempts.done(StepKind::Defragment) || no_space::has_progressed(w);
+    let wakes = was_slow || was_missed || ends_turn || w.attempts.done(StepKind::LiftFence);
     wakes.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
 }
 

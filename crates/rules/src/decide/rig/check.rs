@@ -179,6 +179,10 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(w.etcd.divergence.is_none(), "clients would move to a diverged member")?;
             demand(w.host.half_done().is_none() && !w.event.is_leaving(), "something else is under way")
         }
+        Step::NotePostponedDefragmentation(_) => demand(
+            w.own_status().is_some_and(|own| w.etcd.fragmented.contains(&own.member)),
+            "the file needs no defragmentation",
+        ),
         Step::ForgetFailedDefragmentation => demand(
             w.own_status().is_some_and(|own| !w.etcd.fragmented.contains(&own.member)),
             "the file may still be fragmented",

@@ -383,7 +383,11 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
         Step::WriteDropIn(text) => host.server.drop_in = Some((*text).to_owned()),
         Step::TrustAuthority(ca) => host.tls.trusted = Some(ca.clone()),
         Step::NoteUnhealthyMembers(since_s) => host.member.no_space.unhealthy_since_s = since_s.clone(),
-        Step::ForgetFailedDefragmentation => host.member.defragmentation.failure = None,
+        Step::ForgetFailedDefragmentation => {
+            host.member.defragmentation.failure = None;
+            host.member.defragmentation.postponed = None;
+        }
+        Step::NotePostponedDefragmentation(why) => host.member.defragmentation.postponed = Some(why.clone()),
         Step::DistrustAuthority => host.tls.trusted = None,
         Step::RemoveLeftovers(all) => host.inherited.leftovers.retain(|one| !all.contains(one)),
         Step::PutAway(paths) => host.disk.kept.copies.retain(|copy| !paths.contains(&copy.path)),

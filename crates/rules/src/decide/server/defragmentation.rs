@@ -2,6 +2,7 @@
 //! raft leader last, or for `restart defrag=true`. Only in a healthy cluster of several members, in which nobody joins,
 //! leaves or is upgraded; locks make it one at a time. A window takes each member out of service at most once.
 
+use etcd_charm_ports::etcd::MemberStatus;
 use etcd_charm_ports::juju::UnitName;
 
 use crate::decide::Next;
@@ -16,19 +17,37 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     let own = w.own_voter()?;
     let last = &w.host.member.defragmentation;
     if !w.etcd.fragmented.contains(&own.member) {
-        last.failure.as_ref()?;
+        last.failure.as_ref().or(last.postponed.as_ref())?;
         return Next::unless_failed(w, Step::ForgetFailedDefragmentation);
     }
     let opened_s = opens_s(w).filter(|opens_s| *opens_s <= w.now_s)?;
     // A time further in the future comes from a clock that was wrong.
     let was_tried = last.started_s.is_some_and(|at_s| (opened_s..w.now_s + WINDOW_S).contains(&at_s));
-    let is_turn = own.raft_leader != Some(own.member) || w.etcd.fragmented.len() == 1;
-    if was_tried || !is_turn || !is_calm(w) || w.attempts.done(StepKind::Defragment) {
+    if was_tried || w.attempts.done(StepKind::Defragment) {
         return None;
+    }
+    if let Some(why) = why_postponed(w, own) {
+        if last.postponed.as_deref() == Some(why) {
+            return None;
+        }
+        return Next::unless_failed(w, Step::NotePostponedDefragmentation(why.to_owned()));
     }
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::enforce_first_in_window(w);
-    Next::unless_failed(w, Step::Defragment(Defragmentation::Drained))
+    Some(Next::Do(Step::Defragment(Defragmentation::Drained)))
+}
+
+fn why_postponed<'a>(w: &'a World, own: &MemberStatus) -> Option<&'a str> {
+    if w.last_known().len() == 1 {
+        return Some("a single member would stop serving; run the defrag action at a quiet time");
+    }
+    if !is_calm(w) {
+        return Some("a member was unhealthy, joining, leaving, restarting or being upgraded");
+    }
+    if own.raft_leader == Some(own.member) && w.etcd.fragmented.len() > 1 {
+        return Some("the raft leader waited for the other members");
+    }
+    w.attempts.failed(StepKind::Defragment)
 }
 
 fn keeps_quorum_in_restart(w: &World) -> bool {
@@ -69,6 +88,9 @@ pub fn why_refused(w: &World) -> Option<String> {
 pub fn on_request(w: &World) -> Result<Step, String> {
     if let Some(why) = why_refused(w) {
         return Err(why);
+    }
+    if let Some(unit) = stopped_unit(w) {
+        return Err(format!("{unit} is being defragmented"));
     }
     if !is_calm(w) || w.event.is_leaving() || w.is_outdated() {
         return Err("a member is unhealthy, joining, leaving or being upgraded".to_owned());
@@ -111,7 +133,10 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     w.options.as_ref().ok()?.defrag_window.as_ref()?;
     let current =
         w.attempts.failed(StepKind::Defragment).filter(|_| !w.attempts.refused(StepKind::Defragment));
-    let why = current.or(w.host.member.defragmentation.failure.as_deref())?;
+    let last = &w.host.member.defragmentation;
+    let is_open = opens_s(w).is_some_and(|opens_s| opens_s <= w.now_s);
+    let skipped = last.postponed.as_deref().filter(|_| !is_open);
+    let why = current.or(last.failure.as_deref()).or(skipped)?;
     Some(Warning::NotDefragmented { why: why.to_owned() })
 }
 
@@ -146,10 +171,10 @@ mod tests {
     fn members_that_need_it_are_defragmented_and_the_raft_leader_last() {
         assert_eq!(crate::decide::next(&fragmented(1, &three())), Next::Do(DRAINED));
         let mut leader = fragmented(0, &three());
-        assert_eq!(next(&leader), None);
+        assert!(matches!(next(&leader), Some(Next::Do(Step::NotePostponedDefragmentation(_)))));
         leader.etcd.fragmented = [MemberId(100)].into();
         assert_eq!(crate::decide::next(&leader), Next::Do(DRAINED));
-        assert_eq!(next(&fragmented(0, &[member(0, false)])), None);
+        assert_ne!(next(&fragmented(0, &[member(0, false)])), Some(Next::Do(DRAINED)));
     }
 
     #[test]
@@ -166,6 +191,23 @@ mod tests {
         assert_eq!(crate::decide::next(&w), Next::Do(DRAINED));
         w.etcd.fragmented.clear();
         assert_eq!(crate::decide::next(&w), Next::Do(Step::ForgetFailedDefragmentation));
+    }
+
+    #[test]
+    fn a_skipped_window_is_reported_once_it_has_closed() {
+        let mut w = fragmented(1, &three());
+        w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
+        let Next::Do(Step::NotePostponedDefragmentation(why)) = crate::decide::next(&w) else {
+            panic!("nothing is recorded")
+        };
+        w.host.member.defragmentation.postponed = Some(why.clone());
+        assert_eq!((next(&w), note(&w)), (None, None));
+        w.etcd.health.insert(MemberId(102), Health::Healthy);
+        assert_eq!(next(&w), Some(Next::Do(DRAINED)));
+        w.now_s += WINDOW_S;
+        assert_eq!(note(&w), Some(Warning::NotDefragmented { why }));
+        w.etcd.fragmented.clear();
+        assert_eq!(next(&w), Some(Next::Do(Step::ForgetFailedDefragmentation)));
     }
 
     #[test]
@@ -200,6 +242,7 @@ mod tests {
     fn only_the_member_that_is_being_defragmented_may_be_down_in_a_healthy_cluster() {
         let mut w = fragmented(0, &three());
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
+        w.etcd.fragmented.clear();
         w.etcd.maintained_by = "etcd/2".parse().ok();
         let Next::Done(reason) = crate::decide::next(&w) else { panic!("the hook waits") };
         assert_eq!(reason.to_string(), "Healthy with 3 known peers (etcd/2 is down for maintenance)");
@@ -223,7 +266,7 @@ mod tests {
         for (at, change) in changes.iter().enumerate() {
             let mut w = fragmented(1, &three());
             change(&mut w);
-            assert_eq!(next(&w), None, "{at}");
+            assert_ne!(next(&w), Some(Next::Do(DRAINED)), "{at}");
         }
     }
 }

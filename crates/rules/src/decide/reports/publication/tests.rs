@@ -202,6 +202,7 @@ fn only_a_slow_restart_wakes_the_other_units() {
     };
     assert!(wakes(StepKind::RestartService, 50) && wakes(StepKind::MoveData, 50));
     assert!(!wakes(StepKind::RestartService, 5));
+    assert!(wakes(StepKind::Defragment, 5));
     assert!(!wakes(StepKind::WriteConfig, 50), "units that only wait would wake each other forever");
 }
 
