@@ -161,6 +161,14 @@ reasons! {
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action",
         meaning: "The database has reached its quota, so etcd rejects writes.",
         remedy: "See [what to do when the database is full](../how-to/full-database.md).";
+    NoSpaceRemains { why: &'static str = "it has already done so within the last hour" }
+        Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action; the charm \
+            cannot free space itself because {why}",
+        short: "NOSPACE alarm: the database is full and rejects writes",
+        next: "run the maintain action",
+        meaning: "The database has reached its quota, and [automatic \
+            recovery](../how-to/full-database.md#automatic-recovery) cannot end the alarm.",
+        remedy: "See [what to do when the database is full](../how-to/full-database.md).";
     Corrupt { remedy: Advice = "juju run etcd/0 checkup --wait=30m" }
         Blocked: "CORRUPT alarm: members disagree about the data; to find out which member has diverged: \
             {remedy}",

@@ -169,7 +169,7 @@ fn raised_alarm(w: &World) -> Option<Reason> {
     if raised(AlarmKind::Corrupt) {
         return Some(HealthReason::Corrupt { remedy: Remedy::Checkup(w.unit.clone()).into() }.into());
     }
-    raised(AlarmKind::NoSpace).then(|| HealthReason::NoSpace.into())
+    raised(AlarmKind::NoSpace).then(|| no_space::status(w).into())
 }
 
 pub(super) fn healthy(w: &World) -> Reason {

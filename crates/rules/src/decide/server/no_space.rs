@@ -7,7 +7,7 @@
 use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, PortAnswer, quota_bytes};
 
 use crate::decide::{Next, wording};
-use crate::reason::{Reason, StepReason, Warning};
+use crate::reason::{HealthReason, Reason, StepReason, Warning};
 use crate::step::{Step, StepKind};
 use crate::world::limits::FILLING_PERCENT;
 use crate::world::{FullDatabase, World, quota_restart};
@@ -115,6 +115,34 @@ fn is_recent(w: &World, at_s: Option<u64>) -> bool {
 pub(crate) fn has_progressed(w: &World) -> bool {
     let changes = [StepKind::CompactFullDatabase, StepKind::DefragmentFullDatabase, StepKind::DisarmNoSpace];
     changes.into_iter().any(|step| w.attempts.done(step))
+}
+
+/// The status during the alarm. An operator who has set `defrag_window` expects a recovery, and is told what prevents it.
+pub(crate) fn status(w: &World) -> HealthReason {
+    let has_window = w.options.as_ref().is_ok_and(|options| options.defrag_window.is_some());
+    match why_no_recovery(w) {
+        Some(why) if has_window => HealthReason::NoSpaceRemains { why },
+        _ => HealthReason::NoSpace,
+    }
+}
+
+fn why_no_recovery(w: &World) -> Option<&'static str> {
+    let full = w.etcd.full_database.as_ref()?;
+    let own = w.own_voter()?;
+    let quota = quota_bytes(quota_restart::quota(w)?);
+    if fits(own.db_size_bytes.unsigned_abs(), quota) {
+        return None;
+    }
+    if is_recent(w, w.host.member.no_space.defragmented_s) {
+        return Some("it has already done so within the last hour");
+    }
+    if fits(own.db_in_use_bytes.unsigned_abs(), quota) || may_compact(w, full) {
+        return None;
+    }
+    if *full.is_compacted_by_kubernetes.known()? {
+        return Some("too much data remains after a compaction");
+    }
+    Some("it compacts only a database that Kubernetes compacts")
 }
 
 /// The failed step that has kept this hook from ending the alarm.

@@ -129,3 +129,17 @@ fn the_warning_lasts_a_day() {
     w.now_s += 1;
     assert_eq!(note(&w), None);
 }
+
+#[test]
+fn the_status_says_why_the_alarm_remains() {
+    let mut w = full(2, 2000);
+    w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("Sun 12:00");
+    let shown = |w: &World| Reason::from(status(w)).to_string();
+    assert!(shown(&w).ends_with("run the maintain action"));
+    w.host.member.no_space.compacted_s = Some(w.now_s);
+    assert!(shown(&w).ends_with("too much data remains after a compaction"));
+    w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes = Reading::Known(false);
+    assert!(shown(&w).ends_with("only a database that Kubernetes compacts"));
+    w.host.member.no_space.defragmented_s = Some(w.now_s);
+    assert!(shown(&w).ends_with("within the last hour"));
+}
