@@ -39,7 +39,11 @@ async fn scan(host: &Host, timeout: Duration) -> Result<Usage> {
     let database = host.disk.place.database();
     let scanning = tokio::task::spawn_blocking(move || etcd::usage(&database, ENTRIES_SHOWN, timeout));
     let scanned = tokio::time::timeout(timeout + HUNG_READ_TIMEOUT, scanning).await;
-    scanned.ok().context("the disk is not responding")??.context("cannot read this unit's database")
+    let mut usage =
+        scanned.ok().context("the disk is not responding")??.context("cannot read this unit's database")?;
+    // After a compaction, the charm's own locks would look like the cause of a full database.
+    usage.most_revised_keys.retain(|(key, _)| !key.starts_with("etcd-charm/"));
+    Ok(usage)
 }
 
 fn unknown(error: &anyhow::Error) -> Vec<String> {
