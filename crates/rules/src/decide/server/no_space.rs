@@ -130,7 +130,7 @@ fn why_no_recovery(w: &World) -> Option<&'static str> {
     let full = w.etcd.full_database.as_ref()?;
     let own = w.own_voter()?;
     let quota = quota_bytes(quota_restart::quota(w)?);
-    if fits(own.db_size_bytes.unsigned_abs(), quota) {
+    if !oversized_members(w, full, quota).contains(&own.member) {
         return None;
     }
     if is_recent(w, w.host.member.no_space.defragmented_s) {
