@@ -5,16 +5,23 @@
 use std::fs::File;
 use std::io::{Read, Seek as _};
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use etcd_charm_ports::host::files;
 use etcd_charm_rules::world::backups::Settings;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{TryFutureExt as _, TryStreamExt as _};
 use object_store::{MultipartUpload, ObjectStoreExt as _};
 
 use super::tail::Stamp;
 use super::{Missing, PAGE, PART, Store, directory, entries, is_refusal};
 use crate::room;
+
+/// With one part at a time, this process and the store would wait for each other's checksums.
+const PARALLEL_PARTS: usize = 3;
+/// Slower parts are sent one at a time, because they could time out if they shared the bandwidth.
+const FAST_PART: Duration = Duration::from_secs(5);
 
 /// Writes and deletes the objects of one application.
 #[derive(Clone, Copy)]
@@ -171,17 +178,31 @@ impl Writer<'_> {
         mut content: impl Read,
         progress: impl Fn(u64),
     ) -> Result<()> {
+        let mut in_flight = FuturesUnordered::new();
+        let mut in_flight_max = 1;
         let mut bytes = 0;
         loop {
-            let part = part(&mut content, PART)?;
-            if part.is_empty() {
-                return self.store.ask(upload.complete()).await.map(drop);
+            while in_flight.len() < in_flight_max {
+                let part = part(&mut content, PART)?;
+                if part.is_empty() {
+                    break;
+                }
+                let sent = SentPart { bytes: part.len() as u64, begun: Instant::now() };
+                in_flight.push(self.store.ask(upload.put_part(part.into())).map_ok(move |()| sent));
             }
-            bytes += part.len() as u64;
-            self.store.ask(upload.put_part(part.into())).await?;
+            let Some(sent) = in_flight.try_next().await? else {
+                return self.store.ask(upload.complete()).await.map(drop);
+            };
+            in_flight_max = if sent.begun.elapsed() < FAST_PART { PARALLEL_PARTS } else { 1 };
+            bytes += sent.bytes;
             progress(bytes);
         }
     }
+}
+
+struct SentPart {
+    bytes: u64,
+    begun: Instant,
 }
 
 fn is_left_over(path: &std::path::Path) -> bool {
