@@ -103,7 +103,8 @@ fn full_backups(mib: u64) -> [Vec<String>; 3] {
     let memory = memory(&model, &format!("{mib} MiB"));
     let by_hand = |lines| seconds(|| model.shell(UNIT, &format!("{BY_HAND}{lines}")));
     let action = |words: &[&str]| seconds(|| model.run_action(UNIT, words));
-    let backups = [(action(&["create-backup"]), by_hand(BACK_UP))];
+    // The first run also pays for memory that a virtual machine has not used before.
+    let backups = [(); 3].map(|()| (action(&["create-backup"]), by_hand(BACK_UP)));
     let id = model.run_action(UNIT, &["list-backups"])["output"].to_string();
     let id = format!("backup-id={}", id.split("    backup ").nth(1).unwrap().split(' ').next().unwrap());
     let charm = restore(&model, &[&id]);
