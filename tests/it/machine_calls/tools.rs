@@ -17,7 +17,7 @@ pub const TABLE: Table = Table {
         Group { states: NEW_AUTHORITIES, calls: &[NEW] },
         Group { states: CHANGED_AUTHORITIES, calls: &[CHANGED] },
         Group { states: FILES, calls: &[COPIES] },
-        Group { states: NOTHING, calls: &[KEY, NAMES] },
+        Group { states: NOTHING, calls: &[KEY, NAMES, PORT_FILTER] },
         Group { states: SNAP_FILES, calls: &[UNSQUASHFS] },
     ],
     clear: CLEAR,
@@ -217,6 +217,22 @@ const KEY: &[Call] = &[Call {
 }];
 
 const NAMES: &[Call] = &[Call { words: &["getent", "ahosts", "localhost"], reads: Reads::Code, effect: "" }];
+
+const CLIENTS: &str = "sport = :2379 and not dst 127.0.0.0/8 and not dst [::1] and not dst 127.0.0.1";
+
+const PORT_FILTER: &[Call] = &[
+    Call { words: &["nft", "--file", "-"], reads: Reads::Refusal, effect: "nft list tables" },
+    Call {
+        words: &["ss", "--kill", "--no-header", "--tcp", "--numeric", "state", "established", CLIENTS],
+        reads: Reads::Refusal,
+        effect: "",
+    },
+    Call {
+        words: &["ss", "--no-header", "--tcp", "--numeric", "state", "established", CLIENTS],
+        reads: Reads::Words,
+        effect: "",
+    },
+];
 
 const UNSQUASHFS: &[Call] = &[Call {
     words: &[

@@ -12,7 +12,6 @@ use anyhow::ensure;
 use crate::process::{ProcessError, Run};
 use crate::retry::insist;
 
-const NFT: &str = "/usr/sbin/nft";
 const TABLE: &str = "inet etcd_charm";
 const LIFETIME_S: u64 = 20;
 /// A handshake that began before the filter may still complete.
@@ -31,7 +30,7 @@ pub struct PortFilter {
 impl PortFilter {
     /// Whether this machine has the nftables package.
     pub fn is_installed() -> bool {
-        Path::new(NFT).exists()
+        Path::new("/usr/sbin/nft").exists()
     }
 
     /// Refuses new connections. Replaces an earlier filter atomically.
@@ -99,5 +98,5 @@ impl PortFilter {
 /// Deleting a table that does not exist is an error, so the transaction adds it first.
 async fn replace_table(definition: &str) -> Result<(), ProcessError> {
     let script = format!("add table {TABLE}\ndelete table {TABLE}\n{definition}\n");
-    Run::new(NFT).args(["--file", "-"]).stdin(script).output().await.map(drop)
+    Run::new("nft").args(["--file", "-"]).stdin(script).output().await.map(drop)
 }
