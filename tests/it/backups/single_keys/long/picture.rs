@@ -24,7 +24,8 @@ fn the_picture_shows_a_real_undo_of_kubectl_apply() {
     kubernetes.install_clients();
     kubernetes.client("kubectl create namespace shop");
     kubernetes.client(&format!("echo '{}' | kubectl apply -f -", deployment(3, "web:1.4")));
-    kubernetes.shell(&format!("echo '{}' > staging.yaml", deployment(0, "web:dev")));
+    // Field managers have times in whole seconds, so kubectl is recognized only in a later second than the creation.
+    kubernetes.shell(&format!("sleep 1 && echo '{}' > staging.yaml", deployment(0, "web:dev")));
     let kubectl = |command| format!("$ {command}\n{}", kubernetes.client(command).trim_end());
 
     let mut session = vec![kubectl("kubectl apply -f staging.yaml")];
