@@ -109,7 +109,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     // Storage that is being detached must not be used any more.
     let storage = storage?.filter(|_| !matches!(event, Event::Detaching(_)));
     let juju = JujuFacts {
-        secrets: secrets::read(options.as_ref().ok(), &related, leadership, tools).await,
+        secrets: secrets::read(context, options.as_ref().ok(), &related, leadership, tools).await,
         event,
         unit: unit.clone(),
         version: context.juju,

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::juju::{Context, Tools};
 use etcd_charm_rules::options::{KeyPlace, Options};
 use etcd_charm_rules::relations::{Endpoint, etcd_client, object_storage};
 use etcd_charm_rules::world::{Leadership, Reading, Related, SecretContent};
 
 pub(super) async fn read(
+    context: &Context,
     options: Option<&Options>,
     related: &[Related],
     leadership: Leadership,
@@ -28,12 +29,19 @@ pub(super) async fn read(
         wishes.filter_map(|wish| wish.secret_mtls).filter(|id| id.starts_with("secret:")).collect();
     let mut all = BTreeMap::new();
     for id in for_stores.chain(identity).chain(theirs.iter().map(String::as_str)) {
-        let content = match tools.secret_get(id).await {
-            Ok(Some(content)) => Reading::Known(content),
-            Ok(None) => Reading::Unknown("there is no such secret".to_owned()),
-            Err(error) => Reading::Unknown(error.reason()),
-        };
-        all.insert(id.to_owned(), SecretContent(content));
+        all.insert(id.to_owned(), content(context, id, tools).await);
     }
     all
+}
+
+/// Most actions do not apply what they read. If one of them tracked a new revision, no `secret-changed` hook would
+/// follow, and the unit would keep using the old credentials.
+pub(super) async fn content(context: &Context, id: &str, tools: &Tools) -> SecretContent {
+    let is_action = context.action_name.is_some();
+    let answer = if is_action { tools.secret_get(id).await } else { tools.secret_refresh(id).await };
+    SecretContent(match answer {
+        Ok(Some(content)) => Reading::Known(content),
+        Ok(None) => Reading::Unknown("there is no such secret".to_owned()),
+        Err(error) => Reading::Unknown(error.reason()),
+    })
 }

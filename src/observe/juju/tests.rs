@@ -46,6 +46,18 @@ async fn an_unreadable_relation_affects_only_itself() {
     assert!(matches!(authority.signed, CsrReplies::Unreadable(_)));
 }
 
+#[tokio::test]
+async fn only_a_hook_tracks_the_new_revision_of_a_secret() {
+    let id = "secret:cg8s5nt3c7ic76ba6lu0";
+    let action = Context { action_name: Some("list-backups".to_owned()), ..context() };
+    for (context, flag) in [(context(), "--refresh"), (action, "--peek")] {
+        let fake = FakeTools::new().tool("secret-get", r#"echo '{"key":"new"}'"#);
+        let content = secrets::content(&context, id, &fake.tools()).await;
+        assert_eq!(content.0.known().unwrap()["key"], "new");
+        assert_eq!(fake.calls(), [format!("secret-get|--format=json|{id}|{flag}")]);
+    }
+}
+
 fn goal(answer: &str) -> FakeTools {
     let echo = format!("echo '{answer}'");
     let bag = r#"case "$*" in *etcd/3*) echo '{"member-id":"64"}';; *) echo '{}';; esac"#;
