@@ -1,5 +1,7 @@
 //! A member is defragmented without its clients, on schedule or on request. Other modules run these steps on their models.
 
+use serde_json::Value;
+
 use crate::sim::{Model, wait_until};
 use crate::snapshots::fill;
 
@@ -15,6 +17,23 @@ pub fn fragment(model: &Model) {
     model.etcdctl("etcd/0", "del large --prefix");
     model.run_action("etcd/0", &["compact", "physical=true"]);
     assert!(model.units("etcd").iter().all(|unit| database_mib(model, unit) >= UNUSED_MIB));
+}
+
+/// Waits until every member reports less than this in use. etcd counts freed pages only at a later write.
+pub fn await_unused_space(model: &Model, in_use_mib: u64) {
+    wait_until("the unused space to show", || {
+        model.etcdctl("etcd/0", "put tick tock");
+        largest_mib(model, "dbSizeInUse") < in_use_mib
+    });
+}
+
+/// The largest value that a member's status has for this size.
+pub fn largest_mib(model: &Model, size: &str) -> u64 {
+    statuses(model).iter().map(|member| member["Status"][size].as_u64().unwrap() >> 20).max().unwrap()
+}
+
+pub fn statuses(model: &Model) -> Vec<Value> {
+    serde_json::from_str(&model.etcdctl("etcd/0", "endpoint status --cluster -w json")).unwrap()
 }
 
 pub fn database_mib(model: &Model, unit: &str) -> u64 {
@@ -64,8 +83,6 @@ fn created(model: &Model, unit: &str) -> String {
 mod long {
     use std::process::Child;
 
-    use serde_json::Value;
-
     use super::*;
     use crate::network::address;
     use crate::on_kinds;
@@ -107,13 +124,7 @@ mod long {
     /// Only [`UNIT`] is due in the next window: the first unit leads, and the third one is not fragmented.
     fn fragment_for_one_unit(model: &Model) {
         fragment(model);
-        // etcd counts freed pages only at a later write.
-        wait_until("the unused space to show", || {
-            model.etcdctl(UNIT, "put tick tock");
-            let all: Vec<Value> =
-                serde_json::from_str(&model.etcdctl(UNIT, "endpoint status --cluster -w json")).unwrap();
-            all.iter().all(|member| member["Status"]["dbSizeInUse"].as_u64().unwrap() < 10 << 20)
-        });
+        await_unused_space(model, 10);
         model.etcdctl("etcd/2", "--command-timeout=1m defrag");
         let leader = model.raft_leader(&model.units("etcd"));
         let first = model.etcdctl("etcd/0", "member list | grep etcd0 | cut -d, -f1");

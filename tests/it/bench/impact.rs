@@ -9,10 +9,13 @@ use serde_json::Value;
 
 use super::backups::seconds;
 use super::{figure, tell};
+use crate::defragmenting::{await_unused_space, largest_mib, statuses};
 use crate::sim::{Bucket, Model, given, wait_until, wait_within};
 use crate::{NEXT, PROJECT};
 
 const LIVE_MIB: u64 = 1024;
+/// The live data and its recent history fit into this size.
+const SMALL_MIB: u64 = LIVE_MIB * 11 / 10;
 /// With pages of 4 KiB, this makes a million keys.
 const KEYS_PER_PAGE: u64 = 4;
 /// Deleted data, which makes the files fragmented enough for `defrag_window`.
@@ -48,7 +51,7 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
 
     bench.measure("idle", || std::thread::sleep(IDLE_TIME));
     let scheduled = bench.measure("defragmentation in `defrag_window`", || defragment_on_schedule(model));
-    assert!(are_small(model, "dbSize"), "a member has received a fragmented file");
+    assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
     let baseline = bench.measure("baseline: `etcdctl defrag --cluster`", || {
         model.etcdctl(CLIENT_UNIT, "--command-timeout=5m defrag --cluster");
     });
@@ -92,10 +95,7 @@ impl Bench<'_> {
         model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/live/ {LIVE_MIB} {KEYS_PER_PAGE}")));
         model.etcdctl(CLIENT_UNIT, "--command-timeout=5m del --prefix /deleted/");
         model.run_action(CLIENT_UNIT, &["compact", "physical=true"]);
-        wait_until("all members to finish the compaction", || {
-            model.etcdctl(CLIENT_UNIT, "put /load/0 0");
-            are_small(model, "dbSizeInUse")
-        });
+        await_unused_space(model, SMALL_MIB);
     }
 
     /// Measures with all databases in the page cache, from which some hosts evict idle pages within minutes.
@@ -158,17 +158,12 @@ fn add_backup_store(model: &Model) {
     model.run(&["model-config", "disks=ext4"]);
 }
 
-fn statuses(model: &Model) -> Vec<Value> {
-    serde_json::from_str(&model.etcdctl(CLIENT_UNIT, "endpoint status --cluster -w json")).unwrap()
-}
-
 fn endpoints(model: &Model) -> String {
     Vec::from_iter(statuses(model).iter().map(|member| member["Endpoint"].as_str().unwrap())).join(",")
 }
 
-/// Whether this size is about that of the live data on every member.
-fn are_small(model: &Model, size: &str) -> bool {
-    statuses(model).iter().all(|member| member["Status"][size].as_u64().unwrap() >> 20 < LIVE_MIB * 11 / 10)
+fn have_all_files_shrunk(model: &Model) -> bool {
+    largest_mib(model, "dbSize") < SMALL_MIB
 }
 
 fn with_limited_disks<T>(model: &Model, work: impl FnOnce() -> T) -> T {
@@ -207,11 +202,11 @@ fn disk_speed(model: &Model) -> String {
 }
 
 fn defragment_on_schedule(model: &Model) {
-    assert!(!are_small(model, "dbSize"));
+    assert!(!have_all_files_shrunk(model));
     model.configure("defrag_window=hourly");
     wait_within("all files to shrink", OPERATION_TIMEOUT, || {
         model.check_all().wait_idle("etcd");
-        are_small(model, "dbSize")
+        have_all_files_shrunk(model)
     });
 }
 
