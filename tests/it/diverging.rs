@@ -9,9 +9,11 @@ fn falsify(model: &Model, unit: &str) {
 }
 
 fn overwrite(model: &Model, unit: &str, wrong: &str) {
+    // A running etcd could reuse a free page between the search and the write, which would then damage its structure.
     let script = format!(
-        "db=/var/snap/etcd/current/member/snap/db; for at in $(grep -abo sum-1111 $db | cut -d: -f1); do \
-         printf {wrong} | dd of=$db bs=1 seek=$at conv=notrunc status=none; done"
+        "db=/var/snap/etcd/current/member/snap/db; pkill -STOP -x etcd; \
+         for at in $(grep -abo sum-1111 $db | cut -d: -f1); do \
+         printf {wrong} | dd of=$db bs=1 seek=$at conv=notrunc status=none; done; pkill -CONT -x etcd"
     );
     wait_until("the wrong value to be served", || {
         model.shell(unit, &script);
