@@ -79,3 +79,10 @@ fn the_printed_commands_undo_a_mistake_or_say_what_differs() {
         assert!(!under_way.falls_short_of(0.5), "most mistakes under way are only warned of");
     }
 }
+
+#[test]
+fn the_operator_does_not_take_a_later_deletion_of_the_same_key_for_the_mistake() {
+    for seed in [743_473_004_347, 743_473_004_878] {
+        operator::undo(&mut scenes::stage(seed), false, None).unwrap();
+    }
+}

@@ -341,6 +341,10 @@ pub fn judge_urgency(cluster: &Cluster) -> Result<(), Lie> {
 }
 
 fn revisions(entry: &Section) -> Option<std::ops::RangeInclusive<i64>> {
+    if let Some((_, rest)) = entry.heading.split_once("  revision ") {
+        let only = rest.split(' ').next()?.parse().ok()?;
+        return Some(only..=only);
+    }
     let (first, rest) = entry.heading.split_once("revisions ")?.1.split_once(" to ")?;
     Some(first.parse().ok()?..=rest.split(' ').next()?.parse().ok()?)
 }
