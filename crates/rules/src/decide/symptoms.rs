@@ -2,9 +2,11 @@
 
 use etcd_charm_ports::etcd::Member;
 
+use super::members::startup_check;
 use super::{advice, network};
 use crate::reason::Short;
 use crate::remedy::joined;
+use crate::world::consistency::DATA_DIFFERS;
 use crate::world::contact::{ConnectionFault, Contact};
 use crate::world::naming::unit_or_name;
 use crate::world::{Health, World};
@@ -58,6 +60,9 @@ pub(super) fn of_members(w: &World, members: &[&Member]) -> Short {
 
 /// The short form for the cause of a lost quorum. The survivors are unhealthy too, but show no symptom.
 pub(super) fn of_lost_quorum(w: &World) -> Short {
+    if startup_check::about_quorum(w).is_some() {
+        return Short::new(DATA_DIFFERS);
+    }
     if network::have_all_moved(w) {
         return Short::new("all machines have new addresses").then("run recover-quorum for the steps");
     }

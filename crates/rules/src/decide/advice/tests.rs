@@ -97,6 +97,20 @@ fn a_paused_member_is_given_up_only_if_its_machine_is_silent_and_lost() {
     assert!(check(&w, "if it is lost for good, juju remove-unit --force etcd/1").is_err());
 }
 
+#[test]
+fn the_advice_is_the_same_during_and_between_failing_startup_checks() {
+    for answer in [Refused, PortAnswer::Mute] {
+        let mut w = without_quorum(answer);
+        record(&mut w, 1).fails_startup_check = true;
+        let departing = w.unit.sibling(2);
+        w.juju.peers.leaving.insert(departing);
+        let status = reason_of(next(&w)).status().in_table();
+        assert!(status.contains("no quorum; the members' data differs; run the health action"), "{status}");
+        let advice = told(&w);
+        assert!(advice.contains("keeps etcd/2 from starting, juju run etcd/0 pause force=true"), "{advice}");
+    }
+}
+
 fn record(w: &mut World, number: u32) -> &mut UnitRecord {
     let unit = w.unit.sibling(number);
     &mut w.peers.units.get_mut(&unit).unwrap().record

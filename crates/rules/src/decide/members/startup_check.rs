@@ -69,7 +69,7 @@ pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
     });
     let steps = Advice::list(missing.chain([Remedy::ChooseSurvivor.into()]));
     let mut departing = absent;
-    departing.retain(|unit| advice::has_stopped_to_leave(w, unit));
+    departing.retain(|unit| may_fail_check_while_leaving(w, unit));
     departing.sort();
     let needed = quorum(voters) - refused.len();
     if departing.len() < needed {
@@ -81,6 +81,14 @@ pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
     // A pause restores the quorum only if the startup check is also what has stopped the departing members.
     let pause = Remedy::IfInconsistent { units: departing, needed, then: Remedy::ForcePause(running).into() };
     Some(advise!("the members' data differs: {}; otherwise {}", pause, steps))
+}
+
+/// A departing unit cannot publish a failed check. Its server is restarted again and again, and during each check its ports
+/// accept connections without responding.
+fn may_fail_check_while_leaving(w: &World, unit: &UnitName) -> bool {
+    let contact = w.contact(&unit.member_name());
+    let is_starting = contact.is_some_and(|it| [it.client, it.peer].contains(&PortAnswer::Mute));
+    advice::has_stopped_to_leave(w, unit) || (is_starting && w.peers.leaving.contains(unit))
 }
 
 /// One command pauses all of them. If they were paused one at a time, the first one's status would advise resuming it.
