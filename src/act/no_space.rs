@@ -18,6 +18,9 @@ use crate::observe::usage;
 
 /// An alarm of a member that does not exist. If a killed hook leaves it behind, it is disarmed with the real ones.
 const EXTRA_ALARM: Alarm = Alarm { member: Some(MemberId(0x5ace)), kind: AlarmKind::NoSpace };
+/// etcd ends its previous read transaction in the background, so freed pages count as in use for up to three commits. One
+/// more allows for a client's read.
+const COMMITS_TO_FREE_PAGES: u32 = 4;
 
 pub(super) async fn compact(world: &World) -> Result<(), StepError> {
     let client = own(world).await?;
@@ -33,15 +36,18 @@ pub(super) async fn compact(world: &World) -> Result<(), StepError> {
     Ok(compacted.map(drop)?)
 }
 
-/// etcd counts the pages that a compaction has freed only after a later commit. A change of the alarms causes a commit
+/// etcd counts the pages that a compaction has freed only after later commits. A change of the alarms causes a commit
 /// even in a full database, and touches no key.
 pub(super) async fn measure(world: &World) -> Result<(), StepError> {
     let client = own(world).await?;
     space_is_freed_inside(&client).await?;
-    confirm_alarms(&client).await?;
-    client.raise(&EXTRA_ALARM).await?;
-    client.disarm(&EXTRA_ALARM).await?;
-    Ok(space_is_freed_inside(&client).await?)
+    for _ in 0..COMMITS_TO_FREE_PAGES {
+        confirm_alarms(&client).await?;
+        client.raise(&EXTRA_ALARM).await?;
+        client.disarm(&EXTRA_ALARM).await?;
+        space_is_freed_inside(&client).await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn defragment_own_member(world: &World) -> Result<(), StepError> {
