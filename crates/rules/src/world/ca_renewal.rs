@@ -62,6 +62,11 @@ impl Host {
     pub fn issued_client(&self) -> Option<Issued> {
         Issued::new(&self.shared_pair()?.certificate, &self.tls.certificates.as_ref()?.trusted)
     }
+
+    /// Whether the shared client certificate expires too soon to wait for a member that is down.
+    pub fn is_clients_last_chance(&self, now_s: u64) -> bool {
+        self.issued_client().is_some_and(|client| now_s >= client.last_chance_s())
+    }
 }
 
 impl CsrReplies {

@@ -174,8 +174,7 @@ fn has_stale_trust(w: &World) -> bool {
 /// The clients' certificate is about to expire, and this server has yet to load the CA of its successor. A restart
 /// beside a member that is down may pause the cluster for seconds; waiting would lock all clients out.
 fn must_load_ca(w: &World) -> bool {
-    let is_last_chance = w.host.issued_client().is_some_and(|client| w.now_s >= client.last_chance_s());
-    is_last_chance && w.host.server.restart_due.is_some() && has_stale_trust(w)
+    w.host.is_clients_last_chance(w.now_s) && w.host.server.restart_due.is_some() && has_stale_trust(w)
 }
 
 /// How long, in seconds, Juju's answer is recent enough to be compared with the lock: a unit added since

@@ -113,6 +113,12 @@ fn movement(w: &World) -> Option<Next> {
         return write(&old.with_server(new.server()), &certificates.trusted);
     }
     if w.host.server.restart_due.is_some() {
+        // A restart can wait indefinitely for a member that is down. If the server has loaded the CAs already, the
+        // client certificate is replaced without that restart before it expires.
+        let has_loaded_cas = UnitTrust::read(&w.peers.own).trusted.as_ref() == Some(&certificates.trusted);
+        if has_loaded_cas && w.host.is_clients_last_chance(w.now_s) {
+            return take(w, certificates, differs?);
+        }
         return None;
     }
     match (differs, &offer) {

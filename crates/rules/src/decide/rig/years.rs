@@ -209,6 +209,24 @@ fn a_unit_that_returns_just_before_its_certificates_expire_gets_new_ones_from_th
     assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
 }
 
+/// etcd 3.4 restarts for a new server certificate, and that restart waits for the member that is down.
+#[test]
+fn a_blocked_restart_does_not_let_the_client_certificate_expire() {
+    use Op::*;
+    let start = Start {
+        kind: Kind::Alternating,
+        stretch: 6,
+        units: 1,
+        client_authority: "relation",
+        version: "3.4.23",
+        seed: 405798010173570098,
+    };
+    let growth = [Pass(26), Pack(2), AddUnit, SwitchOff(3, 59), Rename, Pack(3)];
+    let outage = [AddUnit, Pass(50), AwaitRenewal, Rename, SwitchOff(2, 120), Pass(33)];
+    let after = [AddUnit, SwitchOff(2, 82), Pass(14), Pass(39), Relate, Pass(1)];
+    assert_eq!(play(start, &[growth, outage, after].concat(), 2800, None), Ok(()));
+}
+
 #[test]
 fn certificates_look_after_themselves() {
     let cases = (starts(), prop::collection::vec(ops(), 0..40));
