@@ -19,6 +19,8 @@ fn an_old_directory_is_compared_with_a_new_one() {
     model.shell(UNIT, "mkdir /srv/aged");
     model.configure("backup_directory=/srv/aged");
     await_first_segment(&model);
+    // The service would otherwise warn that the first directory's backups were not copied.
+    model.run_action(UNIT, &["create-backup", "accept-loss=true"]);
     let start_with_more_days = |days| {
         age(&model, UNIT, "/srv/aged/*", days);
         model.shell(UNIT, "systemctl start etcd-backup");
