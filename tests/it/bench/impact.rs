@@ -231,5 +231,7 @@ fn evict_database(model: &Model, unit: &str) {
 
 fn headline(summary: &Value) -> String {
     let longest_s = summary["max_ms"].as_f64().unwrap() / 1000.0;
-    format!("{} failed requests, longest wait {longest_s:.1} s", summary["failed"])
+    let failed = &summary["failed"];
+    let interrupted = &summary["interrupted"];
+    format!("{interrupted} requests interrupted, {failed} others failed, longest wait {longest_s:.1} s")
 }
