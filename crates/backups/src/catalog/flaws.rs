@@ -161,8 +161,7 @@ fn inner_holes(histories: &[History<'_>]) -> Vec<Flaw> {
             let after = span.to.revision;
             let next_full = history.whole_fulls().map(|full| full.id.revision).find(|full| *full > after);
             let Some(until) = next_full.or_else(|| hole_end(history, after)) else { continue };
-            let mut expiries = history.source.expiries.iter();
-            let is_marked = expiries.any(|it| (history.root().id, after) < (it.timeline, it.start.revision));
+            let is_marked = is_marked_as_expired(history, after);
             // If a full backup follows, `holes` has judged whether the beginning of the log has expired.
             let may_have_expired = unbroken_until >= until && (next_full.is_some() || is_marked);
             let is_filled = restorable.iter().any(|it| (it.from.revision..it.to.revision).contains(&after));
@@ -172,6 +171,17 @@ fn inner_holes(histories: &[History<'_>]) -> Vec<Flaw> {
         }
     }
     holes
+}
+
+/// Whether an expiry marker covers the log that follows the revision `after`.
+fn is_marked_as_expired(history: &History<'_>, after: i64) -> bool {
+    history.source.expiries.iter().any(|expiry| {
+        // Within one history, a later timeline only means that another unit took over the recording.
+        if history.fulls.iter().any(|full| full.timeline == expiry.timeline) {
+            return after < expiry.start.revision;
+        }
+        (history.root().id, after) < (expiry.timeline, expiry.start.revision)
+    })
 }
 
 /// The last missing revision before the log resumes, if it does.

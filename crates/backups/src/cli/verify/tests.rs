@@ -230,6 +230,12 @@ proptest! {
     }
 }
 
+#[tokio::test]
+async fn an_expiry_marker_after_a_takeover_does_not_hide_a_later_gap() {
+    let events = [Event::Takeover, Event::Backup, Event::Write(1), Event::Write(1), Event::Restore];
+    check_every_object(&events, Pruning::Done, 3716012636232568428).await;
+}
+
 #[test]
 fn the_age_is_that_of_the_newest_restorable_data() {
     let is_stale = |source: &Source, now_s| {
