@@ -119,8 +119,12 @@ doc: export RUSTDOCFLAGS := -D warnings -A rustdoc::private_intra_doc_links
 doc: needs-doc ## build the API documentation: target/doc/etcd_charm/index.html
 	@cargo doc --locked --quiet --no-deps --workspace --document-private-items
 
+# `make test` leaves these to `make test-rest`. Each is a part of a test's name.
+SLOW_UNIT_TESTS := rig::years:: rig::properties:: an_intact_copy_passes a_survivor_keeps_everything \
+	a_rebuilt_database_has_the_keys etcd_starts_with_every_certificate a_full_cluster_takes_writes_again
+
 test: needs-test ## run the unit tests, the tests against one real etcd version, and the core end-to-end tests
-	@scripts/test-short
+	@scripts/test-short $(SLOW_UNIT_TESTS)
 
 test-all: machines needs-test-all ## run all tests except the long ones: make test, then make test-rest
 	@TEST_ALL_OR_FAIL=1 $(MAKE) test
@@ -133,7 +137,7 @@ test-rest: machines needs-test-rest sim ## run the part of make test-all that ma
 	@scripts/as-root $(JUJU_SIM) image >&2 | $(BESIDE) charm lint doc PLATFORM=$(ARCHITECTURE)
 	@scripts/as-root $(JUJU_SIM) image
 	@scripts/lint-python
-	@cargo test --locked --quiet --workspace --lib --features against-etcd -- decide::rig:: simulation::
+	@ETCD_TRACKS=3.5 cargo test --locked --quiet --workspace --lib --features against-etcd -- decide::rig:: simulation:: $(SLOW_UNIT_TESTS)
 	@ETCD_TRACKS='3.4 3.6 3.7' scripts/test
 	@JUJU= IMITATE=4.0 scripts/integration -q
 
