@@ -116,6 +116,11 @@ fn self_signed(client_authority: &'static str) -> Start {
     Start { kind: Kind::SelfSigned, stretch: 1, units: 3, client_authority, version: "3.5.16", seed: 1 }
 }
 
+/// One unit of etcd 3.4 under an authority that signs with either of two CAs.
+fn alternating(client_authority: &'static str, seed: u64) -> Start {
+    Start { kind: Kind::Alternating, stretch: 6, units: 1, client_authority, version: "3.4.23", seed }
+}
+
 #[test]
 fn certificates_of_different_ages_follow_a_quiet_renewal_of_their_ca() {
     use Op::*;
@@ -155,14 +160,7 @@ fn a_new_unit_hands_out_no_pair_of_a_client_ca_that_the_members_have_yet_to_load
 #[test]
 fn a_successor_that_waits_during_a_notice_is_renewed_in_time() {
     use Op::*;
-    let start = Start {
-        kind: Kind::Alternating,
-        stretch: 6,
-        units: 1,
-        client_authority: "own",
-        version: "3.4.23",
-        seed: 16446671474255267632,
-    };
+    let start = alternating("own", 16446671474255267632);
     let before = [Rename, Pass(58), Fail(Outage::Denial, 3), Pass(29), Pass(30), Lead(2), Pack(1)];
     let after = [AddUnit, AddUnit, AddUnit, Pass(30), Pass(32), Pass(27), SwitchOff(2, 49)];
     assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
@@ -171,14 +169,7 @@ fn a_successor_that_waits_during_a_notice_is_renewed_in_time() {
 #[test]
 fn a_leader_that_is_still_joining_tells_its_consumers_of_a_new_ca() {
     use Op::*;
-    let start = Start {
-        kind: Kind::Alternating,
-        stretch: 6,
-        units: 1,
-        client_authority: "relation",
-        version: "3.4.23",
-        seed: 5706590983171602173,
-    };
+    let start = alternating("relation", 5706590983171602173);
     let before = [Rename, Fail(Outage::Denial, 14), AwaitRenewal, Pass(28), Relate, Lead(0)];
     let after = [ClientAuthority("own"), Pass(25), AddUnit, Lead(3), Rename, Rename];
     assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
@@ -187,14 +178,7 @@ fn a_leader_that_is_still_joining_tells_its_consumers_of_a_new_ca() {
 #[test]
 fn the_client_pair_does_not_follow_a_server_that_has_taken_its_last_chance() {
     use Op::*;
-    let start = Start {
-        kind: Kind::Alternating,
-        stretch: 6,
-        units: 3,
-        client_authority: "own",
-        version: "3.4.23",
-        seed: 15752739020234905730,
-    };
+    let start = Start { units: 3, ..alternating("own", 15752739020234905730) };
     let before = [AddUnit, AwaitRenewal, Relate, ClientAuthority("own"), Rename, ClientAuthority("own")];
     let after = [ClientAuthority("relation"), SwitchOff(1, 113), Pass(31), Pass(24), AwaitRenewal];
     assert_eq!(play(start, &[&before[..], &after].concat(), 2300, None), Ok(()));
@@ -213,14 +197,7 @@ fn a_unit_that_returns_just_before_its_certificates_expire_gets_new_ones_from_th
 #[test]
 fn a_blocked_restart_does_not_let_the_client_certificate_expire() {
     use Op::*;
-    let start = Start {
-        kind: Kind::Alternating,
-        stretch: 6,
-        units: 1,
-        client_authority: "relation",
-        version: "3.4.23",
-        seed: 405798010173570098,
-    };
+    let start = alternating("relation", 405798010173570098);
     let growth = [Pass(26), Pack(2), AddUnit, SwitchOff(3, 59), Rename, Pack(3)];
     let outage = [AddUnit, Pass(50), AwaitRenewal, Rename, SwitchOff(2, 120), Pass(33)];
     let after = [AddUnit, SwitchOff(2, 82), Pass(14), Pass(39), Relate, Pass(1)];
