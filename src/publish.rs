@@ -12,7 +12,7 @@ use etcd_charm_ports::juju::{RelationId, Status, StatusKind, Tools};
 use etcd_charm_rules::decide::members::leaving;
 use etcd_charm_rules::decide::reports::publication::{self, Publication};
 use etcd_charm_rules::options::CertificateAuthority;
-use etcd_charm_rules::reason::{CertificateReason, Reason, Warning};
+use etcd_charm_rules::reason::{CertificateReason, Flag, Reason, Warning};
 use etcd_charm_rules::relations::cluster::{INQUIRY, LOG, RECOVERY};
 use etcd_charm_rules::relations::recovery_mark::RecoveryMark;
 use etcd_charm_rules::world::{Reading, World};
@@ -56,7 +56,7 @@ pub async fn publish(mut world: World, mut reason: Reason, tools: &Tools) -> Res
     }
     databags(&world, &publication, tools).await?;
     if let (Ok(Some(Some(trouble))), Reason::Healthy { warnings, .. }) = (&recorded, &mut reason) {
-        let position = warnings.iter().take_while(|warning| warning.threatens_cluster()).count();
+        let position = warnings.iter().take_while(|warning| warning.has(Flag::ThreatensCluster)).count();
         warnings.insert(position, Warning::Access { trouble: trouble.clone() });
     }
     let unrecorded = recorded.err().map(|error| CertificateReason::NotShared { error: format!("{error:#}") });

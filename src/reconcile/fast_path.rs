@@ -13,7 +13,7 @@ use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::{Context, Tools};
 use etcd_charm_rules::decide::reports::monitoring;
 use etcd_charm_rules::decide::{self, steady};
-use etcd_charm_rules::reason::{Reason, Warning};
+use etcd_charm_rules::reason::{Flag, Reason};
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
@@ -44,28 +44,11 @@ impl LastCheck {
     /// may still discard with this hook, even if an operator skips the hook instead of repeating it.
     fn of(world: &World, reason: &Reason, tools: &Tools) -> Option<LastCheck> {
         let Reason::Healthy { voters, warnings } = reason else { return None };
-        // No hook announces that these have ended.
-        let may_end = |warning: &Warning| {
-            matches!(
-                warning,
-                Warning::Filling { .. }
-                    | Warning::Fragmented { .. }
-                    | Warning::InMaintenance { .. }
-                    | Warning::NotDefragmented { .. }
-                    | Warning::NoNftables
-                    | Warning::Crashing { .. }
-                    | Warning::DiskFilling { .. }
-                    | Warning::WalFillsDisk { .. }
-                    | Warning::RelationUnread { .. }
-                    | Warning::DataStays { .. }
-                    | Warning::Backups { .. }
-                    | Warning::Access { .. }
-            )
-        };
+        let needs_polling = warnings.iter().any(|warning| !warning.has(Flag::EndsByHook));
         // Juju runs no further hook if an option is changed back before this one ends.
         let is_provisional = tools.has_written() || tools.has_new_options();
         let tries_again = !world.attempts.failed.is_empty() || world.is_peer_moving();
-        if is_provisional || tries_again || warnings.iter().any(may_end) {
+        if is_provisional || tries_again || needs_polling {
             return None;
         }
         Some(LastCheck {
@@ -132,6 +115,7 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
 mod tests {
     use etcd_charm_ports::juju::{Answers, FakeTools, Memory};
     use etcd_charm_rules::decide::rig::worlds::{healthy, settled, three};
+    use etcd_charm_rules::reason::Warning;
     use etcd_charm_rules::step::StepKind;
 
     use super::*;
@@ -187,6 +171,7 @@ mod tests {
         assert!(after(Warning::PlainHttp).is_some());
         assert_eq!(after(Warning::Filling { percent: 85 }), None);
         assert_eq!(after(Warning::DiskFilling { left: "10 MiB".into(), role: "data" }), None);
+        assert_eq!(after(Warning::OtherStarters { names: "watchdog.service".into() }), None);
         let unread =
             etcd_charm_rules::world::Unread { relation: "db:7".parse().unwrap(), why: "denied".into() };
         assert_eq!(after(Warning::RelationUnread { unread }), None);

@@ -38,6 +38,7 @@ pub use phrases::{AGAIN, KnownPeers};
 pub use start::StartReason;
 pub use steps::StepReason;
 pub use summary::Short;
+pub use table::Flag;
 pub use versions::{Obstacle, VersionReason};
 pub use warnings::Warning;
 

@@ -28,11 +28,8 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         || host.daemons.backups.as_ref().is_some_and(|service| !backups::is_steady(service, now_s))
         || host.daemons.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
         || ports::port_change_pending(host)
-        || warnings::certificates_need_a_look(host, now_s)
-        || warnings::crashing(host).is_some()
         || growth::is_due(host)
-        || warnings::disk_filling(host).is_some()
-        || warnings::filling(host, etcd).is_some();
+        || warnings::any_on_machine(host, etcd, now_s);
     (is_well && !has_work).then_some(members)
 }
 
@@ -96,5 +93,15 @@ mod tests {
         w.host.server.lifetime.up_s = 3600;
         assert!(super::voters(&w.host, &w.etcd, w.now_s).is_some());
         assert_eq!(done(next(&w)).message, "Healthy with 3 known peers");
+    }
+
+    #[test]
+    fn old_data_and_other_starters_end_the_fast_path() {
+        let mut w = settled(0, &three());
+        w.host.disk.kept.percent = 11;
+        assert_eq!(super::voters(&w.host, &w.etcd, w.now_s), None);
+        w.host.disk.kept.percent = 0;
+        w.host.inherited.starters = vec!["watchdog.timer".into()];
+        assert_eq!(super::voters(&w.host, &w.etcd, w.now_s), None);
     }
 }

@@ -1,5 +1,15 @@
 //! The form in which reasons are written, so that none can exist without its section on the status page.
 
+/// An exception that a declaration can make. Leaving a flag out is always safe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Flag {
+    /// Only a hook that Juju runs anyway, or timed work, can end the warning. `update-status` then keeps its fast path.
+    EndsByHook,
+    /// The warning concerns the availability or the data of the whole cluster, so it stays ahead of any that a hook
+    /// adds while it publishes.
+    ThreatensCluster,
+}
+
 /// Defines an enum with its `Display`, its states and its rows. Each variant has:
 ///
 /// - its fields; `= "etcd/0"` is the example that the page shows, which otherwise has `…` there;
@@ -7,6 +17,7 @@
 /// - if the message can be too long for the table of `juju status`, its [`Short`](super::Short) form. That is either
 ///   `short`, with alternative format strings for the cause and an optional `next` step, or `short_from`, an expression
 ///   for a cause that one of the fields describes;
+/// - optionally its `flags`, each a [`Flag`](super::Flag);
 /// - its `meaning` and `remedy`, in Markdown; links are relative to the page.
 macro_rules! reasons {
     (
@@ -17,6 +28,7 @@ macro_rules! reasons {
                 $kind:ident: $message:literal,
                 $(short: $cause:literal $(| $shorter:literal)*, $(next: $next:literal,)?)?
                 $(short_from: $short:expr,)?
+                $(flags: $($flag:ident)|+,)?
                 meaning: $meaning:literal, remedy: $remedy:literal;
         )+
     ) => {
@@ -44,6 +56,14 @@ macro_rules! reasons {
                 match self {
                     $(Self::$variant { .. } => etcd_charm_ports::juju::StatusKind::$kind,)+
                 }
+            }
+
+            /// Whether the declaration has this flag.
+            pub fn has(&self, flag: super::Flag) -> bool {
+                let declared: &[super::Flag] = match self {
+                    $(Self::$variant { .. } => &[$($(super::Flag::$flag),+)?],)+
+                };
+                declared.contains(&flag)
             }
 
             /// Its fields that are advice.

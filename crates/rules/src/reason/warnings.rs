@@ -1,4 +1,5 @@
-//! Warnings for a unit that is serving.
+//! Warnings for a unit that is serving. While one is shown, every `update-status` is a full check, unless the warning
+//! has the flag `EndsByHook`.
 
 use etcd_charm_ports::etcd::Minor;
 
@@ -14,6 +15,7 @@ reasons! {
     Paused { units: String = "etcd/1" }
         Active: "paused: {units}",
         short: "paused: several units",
+        flags: ThreatensCluster,
         meaning: "The other members are serving, but the cluster can tolerate fewer failures.",
         remedy: "[Resume that unit](../how-to/reboot.md) when the work on its machine is done.";
     InMaintenance { unit: String = "etcd/1" }
@@ -25,12 +27,14 @@ reasons! {
         Active: "etcd has exited {count} times, most recently within the last hour{how}: see journalctl -u {service}",
         short: "etcd has exited {count} times",
         next: "see journalctl -u {service}",
+        flags: ThreatensCluster,
         meaning: "etcd is serving, but systemd has had to restart it repeatedly. The warning clears after an \
             hour without an exit.",
         remedy: "Find the cause in the log. If etcd was killed by SIGKILL, look for the OOM killer in \
             `journalctl -k`, and add memory.";
     PlainHttp
         Active: "plain HTTP on 127.0.0.1:4001",
+        flags: EndsByHook,
         meaning: "etcd is healthy, but anyone who can log in to the machine can read and write all data.",
         remedy: "Disable `bind_with_insecure_http` as soon as you can.";
     Filling { percent: u64 = "85" }
@@ -38,18 +42,21 @@ reasons! {
             with physical=true and then defragment",
         short: "database at {percent}% of its quota",
         next: "compact it, or raise quota_backend_bytes",
+        flags: ThreatensCluster,
         meaning: "etcd is healthy, but will reject writes when the database reaches 100% of its quota.",
         remedy: "[Free space or raise the quota](../how-to/full-database.md).";
     Fragmented { percent: u64 = "85", action: &'static str = "restart defrag=true" }
         Active: "database at {percent}% of its quota, much of it unused: run {action}",
         short: "database at {percent}% of its quota",
         next: "run {action}",
+        flags: ThreatensCluster,
         meaning: "etcd is healthy, but unused space in the database file counts toward the quota.",
         remedy: "[Defragment the members](../how-to/full-database.md#defragment-automatically), and set \
             `defrag_window`.";
     NoAutoCompaction
         Active: "set auto_compaction_retention=1h too, unless a client compacts, as Kubernetes does",
         short: "auto_compaction_retention is not set",
+        flags: ThreatensCluster,
         meaning: "This warning accompanies a warning about the quota. Unless old revisions are compacted, the \
             database will fill up again.",
         remedy: "Run the `checkup` action to see whether Kubernetes compacts the database. If it does not, \
@@ -58,6 +65,7 @@ reasons! {
         Active: "only {left} free on etcd's {role} disk: delete files that are not etcd's, or enlarge it",
         short: "only {left} free on etcd's {role} disk",
         next: "delete other files, or enlarge it",
+        flags: ThreatensCluster,
         meaning: "etcd is healthy, but the disk's free space or free inodes are below [the \
             reserve](alerts.md#etcddiskfilling). etcd will exit if it cannot create its next write-ahead log \
             file.",
@@ -66,6 +74,7 @@ reasons! {
         Active: "only {left} free on etcd's {role} disk: lower snapshot_count to shrink the {mib} MiB WAL",
         short: "only {left} free on etcd's {role} disk",
         next: "lower snapshot_count to shrink the WAL",
+        flags: ThreatensCluster,
         meaning: "etcd is healthy, but its disk is filling, and its write-ahead log (WAL) is unusually large. \
             etcd keeps every write in the log until its next raft snapshot.",
         remedy: "[Lower `snapshot_count`](../how-to/slow-cluster.md#memory-and-the-write-ahead-log), or enlarge \
@@ -90,6 +99,7 @@ reasons! {
     }
         Active: "{finding}",
         short: "the client certificate of {first}" | "a named client's certificate needs renewal",
+        flags: EndsByHook,
         meaning: "A certificate from `package-client-credentials name=…` expires soon, or has expired within the \
             last week. The charm cannot renew it, and etcd rejects the client after that date.",
         remedy: "Run the command in the status and give the client its new credentials, or run `revoke-client` \
@@ -97,6 +107,7 @@ reasons! {
     RequestOpen { authority: String = "manual-tls-certificates", since: String = "2027-03-01" }
         Active: "{authority} has yet to sign a certificate request of {since}",
         short: "{authority} has yet to sign a certificate request" | "a certificate request is not signed yet",
+        flags: EndsByHook,
         meaning: "etcd is healthy. The certificate request was made on the date in the status. The current \
             certificate stays in use until the new one is signed.",
         remedy: "[Get the request signed](../how-to/certificates.md#renewal).";
@@ -105,6 +116,7 @@ reasons! {
             again before then",
         short: "{authority} has a new CA, so clients need new credentials"
             | "clients need credentials for a new CA",
+        flags: EndsByHook,
         meaning: "etcd is healthy. This member keeps its old certificate for a grace period, because client \
             credentials that were generated earlier trust only the old CA. New names in `extra_sans` are \
             not added until the grace period ends.",
@@ -114,6 +126,7 @@ reasons! {
     CaChanges { changes: String = "the server CA will be rotated on 2033-08-27" }
         Active: "{changes}: plan to restart clients and to generate new credentials for them",
         short: "{changes}" | "a CA will be rotated soon",
+        flags: EndsByHook,
         meaning: "etcd is healthy. The charm rotates its own CAs after six years and eight months, and \
             shows this warning 90 days in advance. During the rotation, related applications get the time \
             set in `ca_change_delay` to load their new files. Credentials from `package-client-credentials` \
@@ -122,12 +135,14 @@ reasons! {
     RequestRejected { who: String = "prometheus", endpoint: &'static str = "prometheus", reason: String }
         Active: "{who} rejected the {endpoint} request: {reason}",
         short: "{who} rejected the {endpoint} request" | "the {endpoint} request was rejected",
+        flags: EndsByHook,
         meaning: "etcd is healthy, but Prometheus rejected the scrape job or Grafana rejected the dashboard. \
             The status includes the reason that the other charm gave.",
         remedy: "Fix the cause given in the status.";
     ClientCertificate { name: String = "my-app-db-7", why: String }
         Active: "client certificate for {name} cannot be used: {why}",
         short: "client certificate for {name} cannot be used" | "client certificate cannot be used",
+        flags: EndsByHook,
         meaning: "The certificate provider's response is unusable. The application keeps using another \
             certificate, which works.",
         remedy: "Fix the certificate provider.";
@@ -143,12 +158,14 @@ reasons! {
         Active: "this unit's data was damaged and its member replaced at {at}: check the disk",
         short: "this unit's data was damaged and its member replaced",
         next: "check the disk",
+        flags: EndsByHook,
         meaning: "The write-ahead log or the database was damaged, and the unit has rejoined the cluster as \
             a new member. The warning is shown for a day.",
         remedy: "Check the disk. See [a member with damaged \
             data](../how-to/replace-a-lost-machine.md#a-member-whose-data-is-damaged).";
     WasFull { at: String = "2027-01-03 04:05 UTC" }
         Active: "database was full at {at}: see juju debug-log for the cause",
+        flags: EndsByHook,
         meaning: "etcd rejected writes with a NOSPACE alarm, and this unit freed space or disarmed the alarm. \
             The warning is shown for a day.",
         remedy: "[Find what filled the database](../how-to/full-database.md#automatic-recovery), or it may \
@@ -177,20 +194,24 @@ reasons! {
     Backups { trouble: BackupTrouble }
         Active: "backups: {trouble}",
         short_from: trouble.short().prefixed("backups: "),
+        flags: ThreatensCluster,
         meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up.",
         remedy: "See [the warnings about backups](#warnings-about-backups).";
     WindowSpent { option: String = "defrag_window" }
         Active: "{option} names no future time: correct or reset it",
+        flags: EndsByHook,
         meaning: "etcd is healthy, but every time in the option's schedule is in the past, so the scheduled \
             task will never run.",
         remedy: "Set a recurring schedule, or reset the option.";
     WindowIgnored { source: &'static str = "bin-source" }
         Active: "upgrade_window has no effect with {source}: reset upgrade_window",
+        flags: EndsByHook,
         meaning: "etcd is healthy, but is not patched automatically. `upgrade_window` applies only to a snap \
             from the snap store.",
         remedy: "Reset the option, and [install patch releases yourself](../how-to/upgrade-etcd.md).";
     Untested { minor: Minor = "3.8" }
         Active: "this charm is not tested with etcd {minor}: refresh the charm",
+        flags: EndsByHook,
         meaning: "etcd is healthy, but its minor version is newer than any that this charm is tested with. The \
             charm reads etcd's files for backups and repairs, and their format may have changed.",
         remedy: "[Refresh the charm](../how-to/refresh.md). Until then, confirm your backups with the \
@@ -221,27 +242,11 @@ reasons! {
         remedy: "Run `juju exec --application etcd -- apt-get install -y nftables`. Its service does not need \
             to be enabled.";
     OtherStarters { names: String = "watchdog.service" }
-        Active: "etcd is also started by {names}: systemctl disable --now {names}, or remove etcd from that \
-            service",
+        Active: "etcd is also started by {names}: stop that service and delete its file in /etc/systemd/system, \
+            or remove etcd from the file",
         short: "etcd is also started by {names}" | "etcd is also started by another service",
         meaning: "Another systemd service starts etcd, even when a restore or an upgrade needs etcd to stay \
             stopped.",
-        remedy: "Run the command in the status, or remove etcd from that service's unit file.";
-}
-
-impl Warning {
-    /// Whether the warning concerns the availability or the data of the whole cluster.
-    pub fn threatens_cluster(&self) -> bool {
-        matches!(
-            self,
-            Warning::DiskFilling { .. }
-                | Warning::WalFillsDisk { .. }
-                | Warning::Filling { .. }
-                | Warning::Fragmented { .. }
-                | Warning::NoAutoCompaction
-                | Warning::Crashing { .. }
-                | Warning::Paused { .. }
-                | Warning::Backups { .. }
-        )
-    }
+        remedy: "Stop the service and delete its unit file, or remove etcd from that file. Disabling the service is \
+            not enough, because a timer or another service can still start it.";
 }

@@ -11,7 +11,7 @@
 use crate::decide::Next;
 use crate::reason::Warning;
 use crate::step::Step;
-use crate::world::{Leftover, LeftoverKind, World};
+use crate::world::{Host, Leftover, LeftoverKind, World};
 
 /// That service restarts etcd seconds after every intended stop.
 pub(crate) fn kicker(w: &World) -> Option<Next> {
@@ -43,8 +43,8 @@ fn is_replaced(w: &World, leftover: &Leftover) -> bool {
 }
 
 /// The status note about systemd units that undo an intended stop.
-pub(crate) fn note(w: &World) -> Option<Warning> {
-    let inherited = &w.host.inherited;
+pub(crate) fn note(host: &Host) -> Option<Warning> {
+    let inherited = &host.inherited;
     let kicker = inherited.leftovers.iter().any(|one| one.kind == LeftoverKind::Kicker);
     let mut names: Vec<&str> = inherited.starters.iter().map(String::as_str).collect();
     names.extend(kicker.then_some("cdk-service-kicker.service"));
@@ -124,7 +124,7 @@ mod tests {
         let mut w = settled(0, &three());
         w.host.inherited.starters = vec!["watchdog.timer".into()];
         let message = done(next(&w)).message;
-        let note = "(etcd is also started by watchdog.timer: systemctl disable --now watchdog.timer";
+        let note = "(etcd is also started by watchdog.timer: stop that service and delete its file";
         assert!(message.starts_with("Healthy with 3 known peers") && message.contains(note), "{message}");
         let mut w = with(&[LeftoverKind::Kicker]);
         w.attempts.failed.insert(StepKind::RemoveLeftovers, "systemd refuses".into());

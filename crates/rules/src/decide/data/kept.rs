@@ -6,7 +6,7 @@ use etcd_charm_ports::paths::DATA;
 use crate::decide::Next;
 use crate::reason::Warning;
 use crate::step::Step;
-use crate::world::{KeptCopy, World};
+use crate::world::{Host, KeptCopy, World};
 
 /// They are reported when they take more than this share of the disk, in percent.
 const REPORTED_ABOVE_PERCENT: u64 = 10;
@@ -22,8 +22,8 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 }
 
 /// The status note about them.
-pub(crate) fn note(w: &World) -> Option<Warning> {
-    let kept = &w.host.disk.kept;
+pub(crate) fn note(host: &Host) -> Option<Warning> {
+    let kept = &host.disk.kept;
     let (mib, percent) = (kept.mib(), kept.percent);
     (percent > REPORTED_ABOVE_PERCENT).then_some(Warning::KeptCopies { mib, percent })
 }

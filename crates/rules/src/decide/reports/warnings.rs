@@ -12,48 +12,94 @@ use crate::reason::Warning;
 use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
 use crate::world::{Etcd, Host, OwnServer, World};
 
-/// All warnings in order of urgency, because the table of `juju status` may show only the first.
-pub fn all(w: &World) -> Vec<Warning> {
-    let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
-    let filling = near_quota(w);
-    let needs_compaction = matches!(filling, Some(Warning::Filling { .. })) && !w.host.compacts();
-    let notes = [
-        // etcd may soon stop serving.
-        disk_filling(&w.host),
-        filling,
-        needs_compaction.then_some(Warning::NoAutoCompaction),
-        crashing(&w.host),
-        paused::note(w),
-        defragmentation::stopped_unit(w).map(|unit| Warning::InMaintenance { unit: unit.to_string() }),
-        // Data or clients are at risk.
-        backups::note(w),
-        access::note(w),
-        certificates::notice::note(w).or_else(|| ending(&w.host, w.now_s)),
-        certificates::related_authority::note(w),
-        expiring_client(w),
-        healing::note(w),
-        no_space::note(w),
-        // Something does not work as configured.
-        client_certificates::refused(w),
-        monitor::note(w),
-        monitoring::refused(w),
-        defragmentation::note(w),
-        defragmentation::missing_nftables(w),
-        spent_window(w),
-        ignored_window(w),
-        storage::growth::note(w),
-        inherited::note(w),
-    ];
-    let unread = w.unread.iter().map(|unread| Warning::RelationUnread { unread: unread.clone() });
+/// How a warning is found.
+enum Check {
+    /// The machine alone shows the warning, so the fast path looks for it too.
+    Machine(fn(&Host) -> Option<Warning>),
+    /// The fast path looks for a `sign` on the machine or in its etcd, at a Unix time. The wording needs a full check.
+    MachineSign { sign: fn(&Host, &Etcd, u64) -> bool, warning: fn(&World) -> Option<Warning> },
+    /// Only a full check finds the warning, so its cause must come with a hook or with timed work.
+    Full(fn(&World) -> Option<Warning>),
+    /// A full check finds any number of warnings of one kind.
+    FullList(fn(&World) -> Vec<Warning>),
+}
+
+/// All checks in order of urgency, because the table of `juju status` may show only the first warning.
+const CHECKS: &[Check] = &[
+    // etcd may soon stop serving.
+    Check::Machine(disk_filling),
+    Check::MachineSign { sign: |host, etcd, _| filling(host, etcd).is_some(), warning: near_quota },
+    Check::Full(missing_compaction),
+    Check::Machine(crashing),
+    Check::Full(paused::note),
+    Check::Full(in_maintenance),
+    // Data or clients are at risk.
+    Check::Full(backups::note),
+    Check::Full(access::note),
+    Check::MachineSign {
+        sign: |host, _, now_s| certificates_need_a_look(host, now_s),
+        warning: |w| certificates::notice::note(w).or_else(|| ending(&w.host, w.now_s)),
+    },
+    Check::Full(certificates::related_authority::note),
+    Check::Full(expiring_client),
+    Check::Full(healing::note),
+    Check::Full(no_space::note),
+    // Something does not work as configured.
+    Check::Full(client_certificates::refused),
+    Check::Full(monitor::note),
+    Check::Full(monitoring::refused),
+    Check::Full(defragmentation::note),
+    Check::Full(defragmentation::missing_nftables),
+    Check::Full(spent_window),
+    Check::Full(ignored_window),
+    Check::Full(storage::growth::note),
+    Check::Machine(inherited::note),
+    Check::FullList(unread_relations),
     // These warnings can last for months, and must not hide a new one.
-    let lasting = [
-        ca_schedule::note(w),
-        untested_version(w),
-        kept::note(w),
-        plain_http.then_some(Warning::PlainHttp),
-        storage::stays_note(w),
-    ];
-    notes.into_iter().flatten().chain(unread).chain(lasting.into_iter().flatten()).collect()
+    Check::Full(ca_schedule::note),
+    Check::Full(untested_version),
+    Check::Machine(kept::note),
+    Check::Full(plain_http),
+    Check::Full(storage::stays_note),
+];
+
+/// All warnings, the most urgent first.
+pub fn all(w: &World) -> Vec<Warning> {
+    let mut all = Vec::new();
+    for check in CHECKS {
+        match check {
+            Check::Machine(warning) => all.extend(warning(&w.host)),
+            Check::MachineSign { warning, .. } | Check::Full(warning) => all.extend(warning(w)),
+            Check::FullList(warnings) => all.extend(warnings(w)),
+        }
+    }
+    all
+}
+
+/// Whether the machine or its etcd shows a cause for a warning.
+pub(crate) fn any_on_machine(host: &Host, etcd: &Etcd, now_s: u64) -> bool {
+    CHECKS.iter().any(|check| match check {
+        Check::Machine(warning) => warning(host).is_some(),
+        Check::MachineSign { sign, .. } => sign(host, etcd, now_s),
+        Check::Full(_) | Check::FullList(_) => false,
+    })
+}
+
+fn missing_compaction(w: &World) -> Option<Warning> {
+    let is_filling = matches!(near_quota(w), Some(Warning::Filling { .. }));
+    (is_filling && !w.host.compacts()).then_some(Warning::NoAutoCompaction)
+}
+
+fn in_maintenance(w: &World) -> Option<Warning> {
+    defragmentation::stopped_unit(w).map(|unit| Warning::InMaintenance { unit: unit.to_string() })
+}
+
+fn unread_relations(w: &World) -> Vec<Warning> {
+    w.unread.iter().map(|unread| Warning::RelationUnread { unread: unread.clone() }).collect()
+}
+
+fn plain_http(w: &World) -> Option<Warning> {
+    w.options.as_ref().ok()?.bind_with_insecure_http.then_some(Warning::PlainHttp)
 }
 
 /// The warning about a database that still accepts writes, with the gentlest remedy that frees enough space.
@@ -142,7 +188,7 @@ fn ending(host: &Host, now_s: u64) -> Option<Warning> {
 
 /// Whether the regular check has to inspect the certificates: they expire soon, or they are due and this unit
 /// requests them itself.
-pub fn certificates_need_a_look(host: &Host, now_s: u64) -> bool {
+pub(crate) fn certificates_need_a_look(host: &Host, now_s: u64) -> bool {
     let (Some(certificates), Some(files)) = (&host.tls.certificates, &host.tls.credentials) else {
         return false;
     };
