@@ -207,9 +207,7 @@ impl MountUnit {
     /// The unit's text for the file system with this UUID.
     pub fn text(&self, template: &str, uuid: &str) -> String {
         let device = format!("{BY_UUID}/{uuid}");
-        let escaped = device.trim_start_matches('/').replace('-', r"\x2d").replace('/', "-");
-        let check = format!("systemd-fsck@{escaped}.service");
-        template.replace("{what}", &device).replace("{check}", &check).replace("{where}", &self.place)
+        template.replace("{what}", &device).replace("{where}", &self.place)
     }
 
     /// The UUID in such a text.
@@ -305,7 +303,6 @@ mod tests {
         let text = unit.text("[Mount]\nWhat={what}\nWhere={where}\n", "7e6d-1");
         assert!(text.contains("Where=/media/etcd\n"), "{text}");
         assert_eq!(MountUnit::uuid(&text), Some("7e6d-1"));
-        assert_eq!(unit.text("{check}", "7e6d-1"), r"systemd-fsck@dev-disk-by\x2duuid-7e6d\x2d1.service");
         assert_eq!(MountUnit::uuid("What=/dev/sdb\n"), None);
     }
 

@@ -318,3 +318,14 @@ fn full_storage_neither_holds_up_a_departing_unit_nor_stops_other_rules() {
     full(&mut w);
     assert_eq!(next(&w), Next::Do(Step::StopService), "the application is removed");
 }
+
+#[test]
+fn a_refresh_removes_the_mounts_dependency_on_a_file_system_check() {
+    let mut w = settled(0, &three());
+    mount(&mut w, Data::Present, owner("etcd/0", 3));
+    w.host.disk.place = Place::whole(paths::STORAGE_DATA);
+    let installed = w.host.disk.volume.unit.as_mut().unwrap();
+    *installed = installed.replace("[Unit]\n", "[Unit]\nWants=systemd-fsck@sdb.service\n");
+    let Next::Do(Step::MountStorage { unit, .. }) = next(&w) else { panic!() };
+    assert!(!unit.contains("fsck"), "{unit}");
+}
