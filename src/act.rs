@@ -32,7 +32,7 @@ mod upgrade;
 mod warning;
 
 use anyhow::Result;
-pub(crate) use backups::tell_service;
+pub(crate) use backups::{await_backup_report, tell_service};
 pub use comparing::compare_before;
 pub use config_change::reopen;
 pub(crate) use defragment::{LOOK_FIRST, defragment, why_no_room_to_defragment};
@@ -120,7 +120,9 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         }
         Step::UnmountStorage => Ok(storage::release().await?),
         Step::WriteChecks { write, remove } => Ok(files::write_checks(write, remove).await?),
-        Step::StartBackupService(settings) => Ok(backups::start(settings).await?),
+        Step::StartBackupService(settings) => {
+            Ok(backups::start(settings, world.host.daemons.backups.as_ref()).await?)
+        }
         Step::RemoveBackupService => Ok(backups::remove(!world.event.is_leaving()).await?),
         Step::DropWaitingLog => Ok(backups::drop_waiting_log()?),
         Step::StartMonitor(unit) => Ok(host::MONITOR.start(unit, unit, || Ok(())).await?),

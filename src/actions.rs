@@ -137,7 +137,7 @@ impl Action {
             Action::CisBenchmark(given) => cis_benchmark::run(&world?.world, &given),
             Action::Compact(given) => compact::run(unit, &machine().await?, &given, tools).await,
             Action::CreateBackup(given) => {
-                let mut report = backups::create(&machine().await?.host, &given, tools).await;
+                let mut report = backups::create(call, &machine().await?.host, &given).await;
                 if let Ok(seen) = &world
                     && comparing::report_new_finding(call, &seen.world).await
                     && let Ok(report) = &mut report

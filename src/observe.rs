@@ -27,6 +27,7 @@ pub use attached_snap::{AttachedSnap, attached_snap};
 pub use catching_up::is_catching_up;
 pub use channel::{offer, with_other_sources};
 pub use contacts::with_contacts;
+pub(crate) use daemons::backup_report;
 pub use etcd::{fastest, health_now, serves_reads, status_at, status_of, voter_health};
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{Member, patience};

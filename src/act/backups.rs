@@ -2,13 +2,25 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::host::{self, directory, files, record};
 use etcd_charm_ports::paths::backups::{
     LOOK_AGAIN, MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, TOOL, WAITING, WORK,
 };
-use etcd_charm_rules::world::backups::{Location, Settings};
+use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::world::backups::{BackupReport, BackupService, Location, Settings};
+
+use crate::observe;
+
+/// How long a status waits for the service's report. The service writes one as it starts, and then every two seconds.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Waits for a report that meets the condition. After a timeout, the next `update-status` corrects the status.
+pub(crate) async fn await_backup_report(condition: impl Fn(&BackupReport) -> bool) {
+    let _ = insist(REPORT_TIMEOUT, async || observe::backup_report().filter(&condition).ok_or(())).await;
+}
 
 /// Asks the backup service to list the store again. Without that its report is only outdated for some seconds, so a
 /// failure here does not fail the action.
@@ -17,7 +29,7 @@ pub(crate) fn tell_service() {
 }
 
 /// Starts the backup service with these settings, and hands it any log that has waited for a store.
-pub(super) async fn start(settings: &Settings) -> Result<()> {
+pub(super) async fn start(settings: &Settings, running: Option<&BackupService>) -> Result<()> {
     let share = match &settings.location {
         Location::Directory(path) => Some(path.as_str()),
         Location::Bucket(_) | Location::Container(_) => None,
@@ -35,7 +47,11 @@ pub(super) async fn start(settings: &Settings) -> Result<()> {
         record::write(SETTINGS, settings)
     };
     // The trial run uses a unit file without the directory: a share that hangs would hold up the hook.
-    host::BACKUPS.start(&unit(share), &unit(None), prepare).await
+    host::BACKUPS.start(&unit(share), &unit(None), prepare).await?;
+    if running.is_some_and(|service| service.will_have_notice(settings)) {
+        await_backup_report(|_| true).await;
+    }
+    Ok(())
 }
 
 /// Gives the service's program the name under which it is the command line. Only root could follow a symbolic link.

@@ -6,8 +6,8 @@ pub(super) mod list;
 use std::path::Path;
 
 use anyhow::{Context as _, Error, Result, ensure};
-use etcd_charm_backups::backup::drill;
 use etcd_charm_backups::backup::full::Taker;
+use etcd_charm_backups::backup::{drill, prune};
 use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::catalog::{flaws, history};
 use etcd_charm_backups::coordinator::lineage;
@@ -31,9 +31,10 @@ use etcd_charm_rules::world::Host;
 use etcd_charm_rules::world::backups::{PrivateKeys, Settings};
 use serde::{Deserialize, Serialize};
 
+use super::call::Call;
 use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
-use crate::act::tell_service;
+use crate::act::{await_backup_report, tell_service};
 
 /// The remedy for a unit that has no store.
 pub(super) const NO_STORE: &str =
@@ -83,7 +84,25 @@ impl Opened<'_> {
         let work = Path::new(backups::WORK);
         let scratch_dir = scratch_dir.path();
         let Opened { settings, store } = self;
-        Taker { settings, store, client, work, scratch_dir, progress, accepts_loss: false }
+        Taker {
+            settings,
+            store,
+            client,
+            work,
+            scratch_dir,
+            progress,
+            accepts_loss: false,
+            applies_retention: false,
+        }
+    }
+
+    /// Frees the space that a full store needs for a new backup. A failure must not prevent that backup.
+    async fn apply_retention(&self, client: &Client, tools: &Tools) {
+        tools.progress("applying the retention options").await;
+        let pruning = prune::without_delay(&self.store, self.settings, Path::new(backups::WORK), client);
+        if let Err(error) = telling(Box::pin(pruning), self.store.progress(), tools).await {
+            tools.progress(&format!("cannot delete old backups yet: {error:#}")).await;
+        }
     }
 
     /// Marks in the store that the operator accepts all holes and failed drills, and the loss of all backups, so that
@@ -159,7 +178,8 @@ pub(crate) struct Create {
     accept_loss: bool,
 }
 
-pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> Result<Report> {
+pub(super) async fn create(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Report> {
+    let tools = call.tools;
     check_era(host)?;
     let opened = Opened::of(host)?;
     let scratch_dir = scratch_dir()?;
@@ -168,14 +188,26 @@ pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> R
     let is_missing = state_file::read(Path::new(backups::WORK)).misses_backups(opened.settings, &source);
     ensure!(parameters.accept_loss || !is_missing, "{}", lineage::MISSING);
     let client = opened.client().await?;
-    let taker =
-        Taker { accepts_loss: parameters.accept_loss, ..opened.taker(&client, &scratch_dir, &progress) };
+    let applies_retention = prune::is_delayed(opened.settings, Path::new(backups::WORK), &source);
+    if applies_retention {
+        opened.apply_retention(&client, tools).await;
+    }
+    let taker = Taker {
+        accepts_loss: parameters.accept_loss,
+        applies_retention,
+        ..opened.taker(&client, &scratch_dir, &progress)
+    };
     let full = telling(Box::pin(taker.take()), &progress, tools).await?;
     let mut accepted = if parameters.accept_loss { opened.accept_loss().await? } else { Vec::new() };
     if parameters.accept_loss && (is_missing || source.is_lost) {
         accepted.push("the loss of all earlier backups".to_owned());
     }
     tell_service();
+    let report = host.daemons.backups.as_ref().and_then(|service| service.report.as_ref());
+    if report.is_some_and(|report| report.pending_retention.is_some()) {
+        await_backup_report(|report| report.pending_retention.is_none()).await;
+        call.tell_what_stands_now().await;
+    }
     let all = [
         ("id", full.id.to_string()),
         ("revision", full.id.revision.to_string()),

@@ -5,14 +5,18 @@ use anyhow::Result;
 use etcd_charm_ports::host::{self, record};
 use etcd_charm_ports::paths::backups::{REPORT, REPORTS, SETTINGS, WAITING};
 use etcd_charm_rules::world::MonitorService;
-use etcd_charm_rules::world::backups::BackupService;
+use etcd_charm_rules::world::backups::{BackupReport, BackupService};
 
 pub(super) async fn backups() -> Result<Option<BackupService>> {
     Ok(host::BACKUPS.state().await?.map(|state| BackupService {
         settings: record::read(SETTINGS).ok().flatten(),
         state,
-        report: record::read(&format!("{REPORTS}/{REPORT}")).ok().flatten(),
+        report: backup_report(),
     }))
+}
+
+pub(crate) fn backup_report() -> Option<BackupReport> {
+    record::read(&format!("{REPORTS}/{REPORT}")).ok().flatten()
 }
 
 /// Since when log has waited for the next store (Unix time, in seconds); `None` if no log waits.

@@ -4,4 +4,5 @@
 pub(crate) mod agreement;
 pub mod drill;
 pub mod full;
+pub mod prune;
 pub(crate) mod read_back;

@@ -18,6 +18,7 @@ mod tiers;
 use std::collections::BTreeMap;
 
 use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion, Version};
+use etcd_charm_rules::world::retention::Retention;
 use serde::{Deserialize, Serialize};
 
 use crate::format::names::{Drill, Expiry, Full, Origin, Point, Segment, TimelineId, Tip};
@@ -44,6 +45,9 @@ pub struct Manifest {
     pub users: Option<UsersVersion>,
     /// The result of [`Manifest::checksum`] when the manifest was written; earlier charms did not record it.
     pub manifest_crc32c: Option<u32>,
+    /// The delayed retention that an operator has applied by requesting this backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub applied_retention: Option<Retention>,
 }
 
 /// The manifests of those full backups of which they could be read.

@@ -9,7 +9,7 @@
 //! - `recording` and `uploads`: what does the recorder record, and what of that goes to the store?
 //! - `lagging_member`: how does a unit whose member falls behind let another one take over?
 //! - `jobs`: who does the long work, and when?
-//! - `pruning`: what is deleted, and when?
+//! - `pruning` and `retention_delay`: what is deleted, and when?
 //! - `previous_stores`: have the backups followed a move to another store?
 //! - `trouble` and `report`: how healthy are the backups?
 
@@ -22,9 +22,10 @@ mod lagging_member;
 pub mod lineage;
 mod listing_schedule;
 mod previous_stores;
-mod pruning;
+pub(crate) mod pruning;
 mod recording;
 mod report;
+mod retention_delay;
 mod role;
 pub(crate) mod saved_state;
 #[cfg(test)]

@@ -24,6 +24,11 @@ pub fn deadline(at_s: u64) -> String {
     date_and_time(at_s, ':').map_or("further notice".to_owned(), |(date, time)| format!("{date} {time} UTC"))
 }
 
+/// A time in seconds since 1970, rounded down to the minute, as `2026-12-26 05:00 UTC`.
+pub fn minute(at_s: u64) -> String {
+    format!("{} {:02}:{:02} UTC", day(at_s), at_s % DAY_S / 3600, at_s % 3600 / 60)
+}
+
 /// The day of a time in seconds since 1970, in UTC, as `2026-12-26`.
 pub fn day(at_s: u64) -> String {
     date_and_time(at_s, ':').map_or(time::Date::MAX, |(date, _)| date).to_string()
@@ -56,6 +61,25 @@ pub fn lasting(seconds: u64) -> String {
         7200..172_800 => format!("{} h", seconds / 3600),
         _ => format!("{} days", seconds / DAY_S),
     }
+}
+
+/// A length of time in the largest unit that divides it, as the count and the unit's name.
+fn in_largest_unit(seconds: u64) -> (u64, &'static str) {
+    let mut units = [(DAY_S, "day"), (3600, "hour"), (60, "minute")].into_iter();
+    let (length, unit) = units.find(|(length, _)| seconds.is_multiple_of(*length)).unwrap_or((1, "second"));
+    (seconds / length, unit)
+}
+
+/// A length of time without rounding, as `1 minute` or `36 hours`.
+pub fn exact_in_words(seconds: u64) -> String {
+    let (count, unit) = in_largest_unit(seconds);
+    crate::plural::counted(count, unit, &format!("{unit}s"))
+}
+
+/// A length of time as an option takes it: `1m` or `36h`.
+pub fn exact_as_option(seconds: u64) -> String {
+    let (count, unit) = in_largest_unit(seconds);
+    format!("{count}{}", &unit[..1])
 }
 
 #[cfg(test)]

@@ -41,6 +41,7 @@ pub mod recoveries;
 pub mod renewal;
 pub mod reserve;
 pub mod restart_safety;
+pub mod retention;
 pub mod room;
 mod secret;
 mod service;

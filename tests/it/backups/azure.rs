@@ -121,8 +121,8 @@ mod long {
         }
         model.run_action(UNIT, &["verify-backup"]);
         model.await_backups(UNIT, &ids[1]);
-        // The service deletes only after a full backup of its own.
-        model.run(&["config", "etcd", "backup_keep=1", "backup_log_window=0", "backup_schedule=* * * * *"]);
+        model.configure("backup_keep=1").configure("backup_log_window=0").wait_all_idle();
+        model.run_action(UNIT, &["create-backup"]);
         wait_until("an old backup to go", || !model.await_backups(UNIT, &ids[2]).contains(&ids[1]));
     }
 }

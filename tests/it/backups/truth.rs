@@ -150,7 +150,7 @@ fn a_full_backup_follows_a_change_of_users(model: &Model) {
     assert_eq!(check("latest")["snapshot"]["users"], "on");
 }
 
-/// New recipients make the service take a full backup, after which it deletes what has expired.
+/// New recipients make the service take a full backup, which must not apply the lower retention yet.
 fn a_tier_keeps_the_first_backup_of_its_period(model: &Model) {
     let first = first_backup(model);
     let key = model.shell(UNIT, "age-keygen 2>/dev/null | age-keygen -y");
@@ -163,10 +163,13 @@ fn a_tier_keeps_the_first_backup_of_its_period(model: &Model) {
         "backup_retention=yearly=2",
         &recipients,
     ]);
-    // A third one stays if a year has just begun.
-    wait_until("old backups to go", || {
-        model.await_backups(UNIT, "  encrypted").matches("    backup ").count() <= 3
-    });
+    model.wait_for(UNIT, Active, "to cancel: juju config etcd backup_log_window=7d backup_keep=28");
+    let count = || model.await_backups(UNIT, "  encrypted").matches("    backup ").count();
+    assert!(count() > 4);
+    model.run_action(UNIT, &["create-backup"]);
+    assert!(!model.status().to_string().contains("to cancel"));
+    // The first encrypted backup stays too, and another one if a year has just begun.
+    wait_until("old backups to go", || count() <= 4);
     assert!(checked(model, UNIT, &[&format!("backup-id={first}")]).is_ok());
 }
 

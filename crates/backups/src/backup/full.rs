@@ -44,6 +44,8 @@ pub struct Taker<'a> {
     pub progress: &'a Progress,
     /// The operator wants the backup in the store, whatever has happened to the earlier ones.
     pub accepts_loss: bool,
+    /// The backup tells the services to stop delaying a lower retention.
+    pub applies_retention: bool,
 }
 
 impl Taker<'_> {
@@ -93,6 +95,7 @@ impl Taker<'_> {
             recipients: settings.recipients.clone(),
             users: Some(users),
             manifest_crc32c: None,
+            applied_retention: self.applies_retention.then(|| settings.retention()),
         };
         manifest.manifest_crc32c = Some(manifest.checksum());
         store

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use anyhow::{Error, Result};
 use futures_util::future::join_all;
 
-use super::batches;
 use super::folders::Folders;
-use super::retention::Expired;
+use super::retention::{self, Expired, Policy};
+use super::{Manifests, Source, batches};
 use crate::format::names::{Expiry, TimelineId};
 use crate::store::is_refusal;
 
@@ -23,6 +23,16 @@ pub(crate) struct Pruning {
     pub expiry: Option<Expiry>,
     /// What to delete, in order. Segments may be merged.
     pub expired: Vec<Expired>,
+}
+
+impl Pruning {
+    /// The round that deletes everything in `source` that the policy does not keep.
+    pub fn of(source: &Source, manifests: &Manifests, policy: Policy) -> Pruning {
+        let expired: Vec<Expired> = retention::expired(source, manifests, policy).collect();
+        let ends_restores = expired.iter().any(|expired| expired.timeline().is_some());
+        let expiry = if ends_restores { retention::expiry(source, policy) } else { None };
+        Pruning { expiry, expired }
+    }
 }
 
 /// The changes that pruning makes to an application's folder.

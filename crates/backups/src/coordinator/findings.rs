@@ -115,6 +115,7 @@ impl Coordinator {
         };
         self.remember(source, &findings);
         self.check_previous_stores(source);
+        self.check_retention_delay(&findings.view);
         self.confirm_stored(&findings);
 
         if let Some(before) = &self.findings {
@@ -191,7 +192,7 @@ impl Coordinator {
             && let Some(timeline) = view.newest
             && let Some(full) = view.full
         {
-            self.saved.note_landmark(timeline, full, self.settings.log_window());
+            self.saved.note_landmark(timeline, full, self.saved.kept_window(&self.settings));
         }
     }
 

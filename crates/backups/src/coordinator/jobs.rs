@@ -71,10 +71,6 @@ pub(super) struct JobTimers {
     /// When this unit took its last few full backups, newest first.
     fulls_taken_at: Vec<ServiceTime>,
     pub is_pruning_due: bool,
-    /// The earliest time for another attempt to apply a changed retention.
-    pub pruning_retry_at: ServiceTime,
-    /// When the backups from just before a change of the retention have left the new window.
-    pub pruning_follow_up_at: Option<ServiceTime>,
 }
 
 impl JobTimers {

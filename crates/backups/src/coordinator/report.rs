@@ -35,6 +35,7 @@ impl Coordinator {
             is_critical: matches!(trouble, Some(Trouble::Critical(_))),
             may_pass: self.now() < self.member_absent_at + UNCONFIRMED_MAX,
             figures: self.figures(),
+            pending_retention: self.pending_retention(),
         }
     }
 

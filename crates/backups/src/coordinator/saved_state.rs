@@ -4,16 +4,17 @@ use std::time::Duration;
 
 use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_rules::world::backups::Settings;
+use etcd_charm_rules::world::retention::Retention;
 use serde::{Deserialize, Serialize};
 
 use super::clocks::{ClockReading, Clocks, TimeRange};
 use super::lag::Lag;
 use super::previous_stores::PreviousStore;
-use super::pruning::Retention;
+use super::retention_delay::RetentionDelay;
 use crate::catalog::Source;
 use crate::catalog::retention::Window;
 use crate::format::names::{Full, Origin, Point, Segment, TimelineId, Tip};
-use crate::time::{ServiceTime, Uptime};
+use crate::time::{ServiceTime, Timestamp, Uptime};
 
 /// The window of the change log is divided into this many periods with at most two landmarks each, so retention deletes
 /// up to a hundredth of a window late.
@@ -48,6 +49,11 @@ pub struct SavedState {
     pub store: KnownStore,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) previous_stores: Vec<PreviousStore>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) retention_delay: Option<RetentionDelay>,
+    /// The last backup by which an operator has applied this unit's retention options.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) retention_applied_by: Option<Point>,
 }
 
 /// A timeline that this unit has founded.
@@ -111,7 +117,7 @@ pub struct KnownStore {
     pub read_back_due: ServiceTime,
     /// The last object that was read back, while a round is under way.
     pub read_until: Option<(TimelineId, Point)>,
-    /// The options with which this unit last pruned the store, or first used it.
+    /// The options with which the service last started. Unlike the other fields, this one outlasts a change of store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) retention: Option<Retention>,
 }
@@ -135,10 +141,11 @@ impl SavedState {
             self.store = KnownStore {
                 place: place(settings),
                 read_back_due: ServiceTime::MAX,
+                retention: self.store.retention,
                 ..KnownStore::default()
             };
         }
-        self.store.retention.get_or_insert(Retention::of(settings));
+        self.follow_retention(settings.retention());
         self.store.read_back_due = self.store.read_back_due.min(self.next_read_back(settings));
         let cluster = Some((settings.cluster, settings.era));
         let is_other = self.cluster != cluster || is_other_store;
@@ -180,6 +187,11 @@ impl SavedState {
         ServiceTime::from_secs(self.lived_ms / 1000)
     }
 
+    /// What a clock that shows `wall` now shows at the service time `at`, if the machine is never off in between.
+    pub(super) fn wall_time(&self, at: ServiceTime, wall: Timestamp) -> Timestamp {
+        wall + at.since(ServiceTime::ZERO) - Duration::from_millis(self.lived_ms)
+    }
+
     /// The present time, for an action that has read this saved state from its file.
     pub fn time(&self, boot: &str, now: ClockReading) -> TimeRange {
         if self.boot == boot { self.clocks.time(now) } else { Clocks::default().time(now) }
@@ -188,7 +200,7 @@ impl SavedState {
     /// When the next round of reading back is due if one begins now: after three quarters of the
     /// window. Every object stays for a whole window, so that round still finds it.
     pub fn next_read_back(&self, settings: &Settings) -> ServiceTime {
-        self.now() + settings.log_window() * 3 / 4
+        self.now() + self.kept_window(settings) * 3 / 4
     }
 
     /// The latest era that this unit knows to be its own, from its settings or its last timeline.

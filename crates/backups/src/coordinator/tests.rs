@@ -1,5 +1,7 @@
 //! Who does what when, and what is reported. The simulation has the cases that take several units and faults.
 
+mod retention;
+
 use std::time::Duration;
 
 use etcd_charm_ports::etcd::ClusterId;
@@ -45,6 +47,7 @@ pub fn manifest() -> Manifest {
         sha256: String::new(),
         crc32c: None,
         manifest_crc32c: None,
+        applied_retention: None,
         users: Some(Default::default()),
         etcd_version: "3.5.1".into(),
         recipients: vec![],
@@ -483,43 +486,6 @@ fn what_was_green_without_being_true_is_reported() {
             "{words}"
         );
     }
-}
-
-#[test]
-fn a_changed_retention_is_applied_without_a_full_backup_until_a_round_completes() {
-    let changes: [Change; 3] =
-        [|it| it.settings.keep = 2, |it| it.settings.log_window_s = 60, |it| it.settings.tiers.daily = 1];
-    for change in changes {
-        let mut scene = scene(1);
-        let mut coordinator = scene.restarted(&scene.started(1000), 1001);
-        assert!(!coordinator.begin_pruning());
-        change(&mut scene);
-        coordinator = scene.restarted(&coordinator, 1002);
-        assert!(coordinator.begin_pruning());
-        assert!(!coordinator.begin_pruning());
-        scene.list(&mut coordinator, 1200);
-        assert!(coordinator.begin_pruning());
-        coordinator.end_pruning();
-        assert!(!scene.restarted(&coordinator, 2000).begin_pruning());
-        scene.list(&mut coordinator, 1201 + scene.settings.log_window_s);
-        assert!(coordinator.begin_pruning(), "the last backups have left the window by now");
-    }
-}
-
-#[test]
-fn a_shorter_window_frees_recent_backups_but_not_those_that_it_needs() {
-    let mut scene = scene(1);
-    scene.settings.log_window_s = 7 * 24 * HOUR_S;
-    let mut coordinator = scene.started(1000);
-    scene.source.timelines[0] = timeline(id(1), &[100, 200], &[(101, 200)]);
-    scene.list(&mut coordinator, 1010);
-    scene.settings.log_window_s = 60;
-    let expired = |now_s| {
-        let pruning = scene.restarted(&coordinator, now_s).pruning(&scene.source, &manifests(&scene.source));
-        pruning.unwrap().expired
-    };
-    assert_eq!(expired(1070), []);
-    assert_eq!(expired(1071), [Expired::Full(scene.source.timelines[0].fulls[0])]);
 }
 
 /// The unit moves from /srv to /new, by way of a mistyped store. The new store has only a new full backup.

@@ -93,7 +93,16 @@ async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
     let path = work.join("service");
     let scratch_dir = ScratchDir::open(&path).with_context(|| format!("cannot create {}", path.display()))?;
     let scratch_dir = scratch_dir.path();
-    let taker = Taker { settings, store, client, work, scratch_dir, progress, accepts_loss: false };
+    let taker = Taker {
+        settings,
+        store,
+        client,
+        work,
+        scratch_dir,
+        progress,
+        accepts_loss: false,
+        applies_retention: false,
+    };
     shared.save()?;
     if let Job::Full(why) = job {
         let full = taker.take().await?;

@@ -6,6 +6,7 @@ use anyhow::Result;
 use etcd_charm_ports::clock;
 use etcd_charm_ports::host::record;
 use etcd_charm_ports::paths::backups::MEMORY;
+use etcd_charm_rules::world::backups::Settings;
 
 use crate::coordinator::clocks::{ClockReading, TimeRange};
 use crate::coordinator::saved_state::SavedState;
@@ -16,6 +17,13 @@ use crate::time::{Timestamp, Uptime};
 pub fn read(work: &Path) -> SavedState {
     let read = record::read(&work.join(MEMORY).display().to_string());
     read.inspect_err(|error| tracing::warn!("{error:#}")).ok().flatten().unwrap_or_default()
+}
+
+/// The saved state as the service has it with these settings, even if it has not saved it since it got them.
+pub(crate) fn resumed(work: &Path, settings: &Settings) -> SavedState {
+    let mut saved = read(work);
+    saved.resume(settings, &boot(), now());
+    saved
 }
 
 pub(crate) fn write(work: &Path, saved: &SavedState) -> Result<()> {

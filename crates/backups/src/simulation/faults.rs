@@ -34,6 +34,8 @@ pub enum Fault {
     FillStores,
     /// The operator makes the window thirty times as long.
     LengthenWindow,
+    /// The operator sets an option by mistake, and corrects it at the next calm.
+    Slip(Slip),
     Compact,
     /// A revision that is too large to be recorded.
     HugeWrite,
@@ -60,6 +62,14 @@ pub enum Fault {
     Hours(u32),
     /// So many long stretches of time pass.
     Days(usize),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumIter)]
+pub enum Slip {
+    KeepOne,
+    NoTiers,
+    OneMinuteWindow,
+    NoLog,
 }
 
 /// So many ticks pass, each with a write.

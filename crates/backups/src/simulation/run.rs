@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use etcd_charm_ports::etcd::ClusterId;
+use etcd_charm_rules::options::Tiers;
 
 use super::cluster::State;
 use super::defects::Defect;
-use super::faults::Fault;
+use super::faults::{Fault, Slip};
 use super::oracle::{Oracle, Verdicts};
-use super::scenario::Scenario;
+use super::scenario::{Deployment, Scenario};
 use super::service::{Disk, Round, Service};
 use super::shelf::Shelf;
 use super::stage::{DAY, HOUR, Link, MINUTE, Stage, Supervision, TICK};
@@ -37,6 +38,8 @@ struct Run {
     services: Vec<Service>,
     oracle: Oracle,
     copy: Option<DiskCopy>,
+    /// The options that the operator means, while a slip lasts.
+    intended: Option<Deployment>,
     /// In how many of ten ticks clients write.
     busy: u32,
     /// When a diverged member last got new data.
@@ -55,7 +58,8 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, mode: Mode) -> Verdicts
     let stage = Stage::new(scenario, defect);
     let services = (0..stage.machines.len()).map(Service::new).collect();
     let oracle = Oracle::new(scenario);
-    let mut run = Run { stage, services, oracle, copy: None, busy: 3, replaced_at: None, mode };
+    let mut run =
+        Run { stage, services, oracle, copy: None, intended: None, busy: 3, replaced_at: None, mode };
     for fault in &scenario.faults {
         run.suffer(*fault);
     }
@@ -200,9 +204,10 @@ impl Run {
             Fault::LoseAnswers => stage.store_rules.loses_answers = true,
             Fault::FillStores => stage.store_rules.is_full = true,
             Fault::LengthenWindow => {
-                stage.options.window = (stage.options.window * 30).min(365 * DAY);
-                services.iter_mut().for_each(Service::kill);
+                let window = (stage.options.window * 30).min(365 * DAY);
+                self.configure(Deployment { window, ..self.stage.options });
             }
+            Fault::Slip(slip) => self.slip(slip),
             Fault::Compact => stage.etcd.compact(),
             Fault::MissWrites(unit, writes) => {
                 let is_replacing = self.replaced_at.is_some_and(|at| stage.now < at + REPLACING);
@@ -252,6 +257,24 @@ impl Run {
                 }
             }
         }
+    }
+
+    fn slip(&mut self, slip: Slip) {
+        let mut options = self.stage.options;
+        self.intended.get_or_insert(options);
+        match slip {
+            Slip::KeepOne => options.keep = 1,
+            Slip::NoTiers => options.tiers = Tiers::NONE,
+            Slip::OneMinuteWindow => options.window = options.window.min(MINUTE),
+            Slip::NoLog => options.window = Duration::ZERO,
+        }
+        self.configure(options);
+    }
+
+    /// Hooks restart the services with these options.
+    fn configure(&mut self, options: Deployment) {
+        self.stage.options = options;
+        self.services.iter_mut().for_each(Service::kill);
     }
 
     fn power_off(&mut self, unit: usize) {
@@ -351,6 +374,9 @@ impl Run {
     }
 
     fn calm(&mut self) {
+        if let Some(intended) = self.intended.take() {
+            self.configure(intended);
+        }
         self.heal();
         self.ticks(18);
         self.await_steady_log();

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use etcd_charm_rules::options::Tiers;
 use fastrand::Rng;
+use strum::IntoEnumIterator as _;
 
-use super::faults::{self, Fault};
+use super::faults::{self, Fault, Slip};
 use super::oracle::Lie;
 use super::run::{self, Mode};
 use super::stage::{DAY, MINUTE};
@@ -76,6 +77,26 @@ fn draw_episode(random: &mut Rng, units: usize, count: usize) -> Vec<Fault> {
     faults
 }
 
+/// Draws a slip that lasts for three scheduled backups, while units restart, are replaced and change roles. The day
+/// after its correction shows that the slip has no delayed effect.
+fn draw_slip(random: &mut Rng, units: usize) -> Vec<Fault> {
+    let mut faults = vec![Fault::Slip(random.choice(Slip::iter()).unwrap())];
+    for _ in 0..3 {
+        let unit = random.usize(..units);
+        let disturbances = [
+            Fault::Kill(unit),
+            Fault::Reboot(unit),
+            Fault::Replace(unit),
+            Fault::MoveLeader(unit),
+            Fault::FillStores,
+            Fault::Slip(random.choice(Slip::iter()).unwrap()),
+        ];
+        faults.extend([random.choice(disturbances).unwrap(), faults::busy(15), Fault::Hours(7)]);
+    }
+    faults.extend([Fault::Calm, Fault::Hours(25)]);
+    faults
+}
+
 impl Scenario {
     pub fn draw(seed: u64) -> Scenario {
         let mut random = Rng::with_seed(seed);
@@ -86,6 +107,9 @@ impl Scenario {
             faults.push(Fault::Lag(random.usize(..deployment.units)));
             faults.push(faults::busy(random.u32(..50)));
             faults.extend(draw_episode(&mut random, deployment.units, FAULTS_DURING_LAG));
+        }
+        if random.bool() {
+            faults.extend(draw_slip(&mut random, deployment.units));
         }
         Scenario { deployment, faults, timing: seed }
     }

@@ -63,7 +63,7 @@ pub struct Stage {
     /// One for all machines, or one for each.
     pub shelves: Vec<Shelf>,
     pub store_rules: StoreRules,
-    /// What the services go by. Only a defect makes it less than what was promised.
+    /// What the services go by. Only a defect or a slip makes it less than what was promised.
     pub options: Deployment,
     pub defect: Option<Defect>,
 }

@@ -17,6 +17,7 @@ const WRONG_KEYS: Phrase = Phrase::new(
     "check the integrator's keys",
     "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN",
 );
+const FULL: Phrase = Phrase::same(crate::room::LOWER_RETENTION);
 const ADVICE: Advice = Advice {
     known: &[
         ("AuthorizationHeaderMalformed", WRONG_REGION),
@@ -29,6 +30,8 @@ const ADVICE: Advice = Advice {
         ("InvalidToken", WRONG_KEYS),
         ("ExpiredToken", WRONG_KEYS),
         ("RequestTimeTooSkewed", Phrase::new("check this unit's clock", "check this machine's clock")),
+        ("QuotaExceeded", FULL),
+        ("StorageFull", FULL),
         ("ObjectLocked", LOCKED),
         ("RetentionPolicyNotMet", LOCKED),
     ],

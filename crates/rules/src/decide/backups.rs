@@ -4,6 +4,8 @@
 //! While anything that the settings need is unreadable or invalid, the service keeps those that it has. Only its
 //! era still follows a recovery: no service may see a recovered member with the era of the old majority.
 
+pub(crate) mod notices;
+
 use etcd_charm_ports::etcd::quota_bytes;
 use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::times;
@@ -250,7 +252,7 @@ mod tests {
         w
     }
 
-    fn running() -> World {
+    pub(super) fn running() -> World {
         let mut w = related();
         let Next::Do(Step::StartBackupService(settings)) = crate::decide::next(&w) else { panic!() };
         let settings = Some(*settings);

@@ -1,5 +1,7 @@
 //! `backup_retention`: for how many hours, days, weeks, months and years a full backup is kept.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use super::typed;
@@ -27,6 +29,23 @@ impl Tiers {
     /// No tier keeps anything.
     pub const NONE: Tiers = Tiers { hourly: 0, daily: 0, weekly: 0, monthly: 0, yearly: 0 };
 
+    /// The higher count of each tier.
+    pub(crate) fn union(self, other: Tiers) -> Tiers {
+        Tiers {
+            hourly: self.hourly.max(other.hourly),
+            daily: self.daily.max(other.daily),
+            weekly: self.weekly.max(other.weekly),
+            monthly: self.monthly.max(other.monthly),
+            yearly: self.yearly.max(other.yearly),
+        }
+    }
+
+    /// Each tier's name and count.
+    pub(crate) fn named(self) -> [(&'static str, usize); 5] {
+        let Tiers { hourly, daily, weekly, monthly, yearly } = self;
+        [("hourly", hourly), ("daily", daily), ("weekly", weekly), ("monthly", monthly), ("yearly", yearly)]
+    }
+
     /// Parses a text such as `daily=14,weekly=8`.
     pub(super) fn parse(text: &str) -> Result<Tiers, String> {
         let parts: Vec<&str> = text.split(['=', ':']).map(str::trim).collect();
@@ -50,6 +69,15 @@ impl Tiers {
             *tier = count.parse().ok().filter(|count| *count <= COUNT_MAX).ok_or_else(|| refusal(item))?;
         }
         Ok(tiers)
+    }
+}
+
+/// The value of the option that gives these tiers.
+impl fmt::Display for Tiers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let used = self.named().into_iter().filter(|(_, count)| *count > 0);
+        let items: Vec<String> = used.map(|(name, count)| format!("{name}={count}")).collect();
+        f.write_str(&items.join(","))
     }
 }
 

@@ -51,6 +51,17 @@ reasons! {
         meaning: "Backups continue, but restores and restore drills (test restores) may not have the private \
             key that decrypts the backups.",
         remedy: "Run the command in the status.";
+    LowerRetention {
+        effects: String = "the change log will be cut to 1 minute",
+        at: String = "2026-03-15 09:30 UTC",
+        cancel: String = "juju config etcd backup_log_window=7d"
+    }
+        Active: "{effects} at {at}, or by the next create-backup; to cancel: {cancel}",
+        short: "{effects}" | "old backups will be deleted",
+        meaning: "`backup_keep`, `backup_retention` or `backup_log_window` was lowered. The earlier setting \
+            applies for another day, in case the change was a mistake.",
+        remedy: "If you did not mean the change, run the command in the status. Otherwise wait, or run \
+            `create-backup` to apply the change now.";
     LogWaits { until: String = "2026-03-21" }
         Active: "changes that were not uploaded wait in {WAITING} for a new backup store, until {until}",
         short: "changes that were not uploaded need a store",

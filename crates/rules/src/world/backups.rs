@@ -13,6 +13,7 @@ use crate::relations::azure::Container;
 use crate::relations::object_storage::Secret;
 use crate::relations::s3::Bucket;
 use crate::world::limits::BACKUP_SERVICE_SILENT_S;
+use crate::world::retention::{PendingRetention, Retention};
 
 /// For how many seconds a service that has just been started may go without a report.
 const STARTING_S: u64 = 60;
@@ -47,6 +48,13 @@ impl BackupService {
             _ if self.state.up_s.is_some_and(|up_s| up_s < STARTING_S) => None,
             _ => Some(BackupTrouble::Silent),
         }
+    }
+
+    /// Whether the first report after a restart with these settings may have a warning that the status must show.
+    pub fn will_have_notice(&self, settings: &Settings) -> bool {
+        let is_lower =
+            self.settings.as_ref().is_some_and(|old| !settings.retention().covers(old.retention()));
+        is_lower || self.report.as_ref().is_some_and(BackupReport::has_notice)
     }
 
     /// Whether every write that is a minute old is known to be in the store, and nothing else is wrong.
@@ -93,6 +101,11 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// The retention that the options specify.
+    pub fn retention(&self) -> Retention {
+        Retention { keep: self.keep, tiers: self.tiers, log_window_s: self.log_window_s }
+    }
+
     /// Whether a change log is kept.
     pub fn has_log(&self) -> bool {
         self.log_window_s > 0
@@ -167,9 +180,16 @@ pub struct BackupReport {
     pub may_pass: bool,
     /// The state of the backups in numbers, for the metrics.
     pub figures: Figures,
+    /// A lower retention that is about to delete backups.
+    pub pending_retention: Option<PendingRetention>,
 }
 
 impl BackupReport {
+    /// Whether the operator has to be warned even if the backups work.
+    pub fn has_notice(&self) -> bool {
+        self.pending_retention.is_some()
+    }
+
     /// Whether this report is recent enough to show that the service still works.
     pub fn is_fresh(&self, now_s: u64) -> bool {
         now_s.abs_diff(self.at_s) < BACKUP_SERVICE_SILENT_S

@@ -224,7 +224,7 @@ impl Oracle {
     fn lag(&self, stage: &Stage, shelf: &Shelf) -> Duration {
         let etcd = &stage.etcd;
         let living = etcd.living();
-        if !self.promised.has_log() && shelf.fulls().any(|full| etcd.states[full].era == living.era) {
+        if !stage.options.has_log() && shelf.fulls().any(|full| etcd.states[full].era == living.era) {
             return Duration::ZERO;
         }
         let missing = match shelf.fulls().filter(|full| etcd.is_living(*full)).max() {

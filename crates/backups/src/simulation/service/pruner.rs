@@ -16,7 +16,6 @@ use crate::simulation::defects::Defect;
 use crate::simulation::shelf::Shelf;
 use crate::simulation::stage::{BEGINNING, DAY};
 use crate::simulation::store_rules::refusal;
-use crate::store::is_refusal;
 
 pub struct Round {
     pub before: Shelf,
@@ -37,16 +36,11 @@ impl Turn<'_> {
             pruning.expired.extend(same_day.skip(1).copied().map(Expired::Full));
         }
         if pruning.expired.is_empty() {
-            process.coordinator.end_pruning();
             return None;
         }
         let before = self.shelf.clone();
         // The oracle judges what is left, whether the round has failed or not.
-        let deleted =
-            deletion::carry_out(&before, "", &pruning, &RefCell::new(&mut *self)).now_or_never().unwrap();
-        if deleted.as_ref().err().is_none_or(is_refusal) {
-            process.coordinator.end_pruning();
-        }
+        let _ = deletion::carry_out(&before, "", &pruning, &RefCell::new(&mut *self)).now_or_never().unwrap();
         self.audit(process, Depth::LATEST);
         self.list_now(process);
         Some(Round { before, expired: pruning.expired })

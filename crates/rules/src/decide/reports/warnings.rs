@@ -3,6 +3,7 @@
 use etcd_charm_ports::etcd::{AlarmKind, NEWEST_TESTED, quota_bytes};
 
 use super::{checkup, monitor, monitoring};
+use crate::decide::backups::notices;
 use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, storage};
 use crate::decide::members::{healing, paused};
@@ -35,6 +36,7 @@ const CHECKS: &[Check] = &[
     Check::Full(in_maintenance),
     // Data or clients are at risk.
     Check::Full(backups::note),
+    Check::MachineSign { sign: notices::is_reported, warning: notices::lower_retention },
     Check::Full(access::note),
     Check::MachineSign {
         sign: |host, _, now_s| certificates_need_a_look(host, now_s),
