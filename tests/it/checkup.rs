@@ -54,7 +54,10 @@ fn backups_fit_beside_the_data(model: &Model) {
     leave_free(model, 4000);
     model.reset("quota_backend_bytes,backup_recipients,backup_identity");
     model.configure("backup_directory=/srv/backups").wait_all_idle();
-    model.run_action(UNIT, &["create-backup"]);
+    model.wait_for(UNIT, crate::sim::Active, "backup_recipients is empty, so its last keys stay in use");
+    assert_eq!(model.run_action(UNIT, &["create-backup"])["backup"]["encrypted"], "true");
+    model.configure("backup_recipients=none").wait_all_idle();
+    assert_eq!(model.run_action(UNIT, &["create-backup"])["backup"]["encrypted"], "false");
 
     leave_free(model, 2000);
     let refusal = model.failing_action(UNIT, &["create-backup"]);

@@ -65,6 +65,7 @@ pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
 const TIMED: &[fn(&World) -> Option<u64>] = &[
     access::expiry::warning_changes_s,
     backups::drop_s,
+    backups::encryption::ends_s,
     ca_rotation::continues_s,
     ca_schedule::note_changes_s,
     client_certificates::renewal_s,

@@ -21,6 +21,7 @@ pub mod object_storage;
 pub mod port_trust;
 pub mod prometheus;
 pub mod proxy;
+pub mod recipients;
 pub mod recovery_mark;
 pub mod refusal;
 pub mod requests;

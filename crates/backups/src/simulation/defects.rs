@@ -6,6 +6,7 @@ use etcd_charm_rules::options::Tiers;
 use strum::IntoEnumIterator as _;
 
 use super::faults::Fault::{self, *};
+use super::faults::Slip::NoRecipients;
 use super::faults::{busy, idle};
 use super::oracle::Lie;
 use super::regressions::OLD_MAJORITY_RECORDS;
@@ -37,6 +38,7 @@ pub enum Defect {
     TiersKeepOnlyTheFirst,
     RefusalEndsPruning,
     ExpiryIsNotMarked,
+    EmptyRecipientsEndEncryption,
     /// A write that the store refuses fails, although the object has its bytes.
     RepeatedWriteFails,
     WellUnlessCritical,
@@ -96,6 +98,9 @@ impl Trap {
             Defect::ExpiryIsNotMarked => {
                 let faults = [&day[..], &[LengthenWindow, Calm]].concat();
                 Trap::new(Lie::FalseLoss, Deployment { keep: 9, ..short_log }, &faults)
+            }
+            Defect::EmptyRecipientsEndEncryption => {
+                Trap::new(Lie::Unencrypted, ONE_UNIT, &[busy(5), Slip(NoRecipients), Hours(23), Calm])
             }
             Defect::RepeatedWriteFails => {
                 Trap::new(Lie::Stuck, ONE_UNIT, &[WriteOnce(1), LoseAnswers, busy(20), Calm])

@@ -70,6 +70,7 @@ pub enum Slip {
     NoTiers,
     OneMinuteWindow,
     NoLog,
+    NoRecipients,
 }
 
 /// So many ticks pass, each with a write.

@@ -53,6 +53,16 @@ impl Oracle {
         self.clocks.watch(stage, services);
     }
 
+    /// Called whenever some time has passed. The operator always means the backups to be encrypted.
+    pub fn check_encryption(&mut self, stage: &Stage) {
+        for timeline in stage.shelves.iter().flat_map(|shelf| &shelf.names.timelines) {
+            let is_encrypted = timeline.fulls.iter().all(|full| full.is_encrypted)
+                && timeline.segments.iter().all(|segment| segment.is_encrypted);
+            self.verdicts
+                .demand(Lie::Unencrypted, is_encrypted, || format!("at {}, in {}", stage.now, timeline.id));
+        }
+    }
+
     /// Called before the fault.
     pub fn note(&mut self, stage: &Stage, services: &[Service], fault: Fault) {
         self.clocks.note(stage, services, fault);

@@ -71,6 +71,9 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, mode: Mode) -> Verdicts
 
 impl Run {
     fn ticks(&mut self, count: u32) {
+        if self.stage.update_recipients() {
+            self.services.iter_mut().for_each(Service::kill);
+        }
         for _ in 0..count {
             self.stage.now = self.stage.now + TICK;
             for cluster in 0..self.stage.etcd.clusters.len() {
@@ -91,6 +94,7 @@ impl Run {
                 }
             }
         }
+        self.oracle.check_encryption(&self.stage);
     }
 
     fn serve(&mut self, cluster: usize) {
@@ -267,6 +271,7 @@ impl Run {
             Slip::NoTiers => options.tiers = Tiers::NONE,
             Slip::OneMinuteWindow => options.window = options.window.min(MINUTE),
             Slip::NoLog => options.window = Duration::ZERO,
+            Slip::NoRecipients => options.has_recipients = false,
         }
         self.configure(options);
     }

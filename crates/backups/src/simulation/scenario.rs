@@ -26,9 +26,11 @@ pub struct Deployment {
     pub keep: usize,
     pub tiers: Tiers,
     pub window: Duration,
+    pub has_recipients: bool,
 }
 
-pub const ONE_UNIT: Deployment = Deployment { units: 1, stores: 1, keep: 2, tiers: Tiers::NONE, window: DAY };
+pub const ONE_UNIT: Deployment =
+    Deployment { units: 1, stores: 1, keep: 2, tiers: Tiers::NONE, window: DAY, has_recipients: true };
 pub const THREE_UNITS: Deployment = Deployment { units: 3, ..ONE_UNIT };
 
 #[derive(Debug, Clone)]

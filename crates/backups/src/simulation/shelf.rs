@@ -157,17 +157,10 @@ impl Shelf {
         &mut timelines[place]
     }
 
-    pub fn put_full(
-        &mut self,
-        timeline: TimelineId,
-        id: Point,
-        state: State,
-        taken_at: Timestamp,
-        stored_at: Timestamp,
-    ) {
-        let full = Full { timeline, id, is_encrypted: false, bytes: Some(1), is_damaged: false };
-        self.snapshots.insert((timeline, id), Backup { full, state, taken_at, stored_at });
-        let fulls = &mut self.folder(timeline).fulls;
+    pub fn put_full(&mut self, backup: Backup) {
+        let full = backup.full;
+        self.snapshots.insert((full.timeline, full.id), backup);
+        let fulls = &mut self.folder(full.timeline).fulls;
         fulls.push(full);
         fulls.sort();
         fulls.dedup();

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use etcd_charm_ports::etcd::ClusterId;
+use etcd_charm_rules::options::Backups;
+use etcd_charm_rules::relations::recipients::Recipients;
 
 use super::cluster::{Cluster, Etcd};
 use super::defects::Defect;
@@ -16,6 +18,7 @@ pub const TICK: Duration = Duration::from_secs(2);
 pub const MINUTE: Duration = Duration::from_secs(60);
 pub const HOUR: Duration = Duration::from_secs(3600);
 pub const DAY: Duration = Duration::from_secs(86_400);
+pub const RECIPIENT: &str = "age1";
 /// When every scenario begins: 2026-12-29 at 08:00, so that a week, a month and a year end soon.
 pub const BEGINNING: Timestamp = Timestamp::from_secs(1_798_531_200);
 
@@ -65,6 +68,8 @@ pub struct Stage {
     pub store_rules: StoreRules,
     /// What the services go by. Only a defect or a slip makes it less than what was promised.
     pub options: Deployment,
+    /// The leader's record of the keys that the services encrypt to.
+    pub recipients: Recipients,
     pub defect: Option<Defect>,
 }
 
@@ -102,8 +107,22 @@ impl Stage {
             shelves,
             store_rules: StoreRules::default(),
             options,
+            recipients: Recipients::Configured(vec![RECIPIENT.to_owned()]),
             defect,
         }
+    }
+
+    /// A hook on the leader applies `backup_recipients`. Returns whether the keys have changed.
+    pub fn update_recipients(&mut self) -> bool {
+        let options = Backups {
+            recipients: Vec::from_iter(self.options.has_recipients.then(|| RECIPIENT.to_owned())),
+            wants_plain: !self.options.has_recipients && self.has(Defect::EmptyRecipientsEndEncryption),
+            ..Backups::default()
+        };
+        let now_s = self.now.as_secs();
+        let before = self.recipients.clone();
+        self.recipients = before.clone().with_options(&options, now_s).unless_expired(now_s);
+        self.recipients.keys() != before.keys()
     }
 
     pub fn has(&self, defect: Defect) -> bool {

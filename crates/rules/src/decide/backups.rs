@@ -4,6 +4,7 @@
 //! While anything that the settings need is unreadable or invalid, the service keeps those that it has. Only its
 //! era still follows a recovery: no service may see a recovered member with the era of the old majority.
 
+pub(crate) mod encryption;
 pub(crate) mod notices;
 
 use etcd_charm_ports::etcd::quota_bytes;
@@ -139,7 +140,6 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         return Err(Unsettled::Explained);
     }
     let agreed = &w.peers.cluster;
-    let inherits = options.recipients.is_empty() && !options.wants_plain;
     let model: String = w.model.chars().take(8).collect();
     let keys = match &options.identity {
         // A key that cannot be read must neither keep the service from taking backups, nor cost it the one it has.
@@ -161,7 +161,7 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         keep: options.keep,
         tiers: options.tiers,
         log_window_s: options.log_window_s,
-        recipients: if inherits { &agreed.recipients } else { &options.recipients }.clone(),
+        recipients: encryption::recipients(w).keys().to_vec(),
         keys,
     }))
 }

@@ -62,6 +62,13 @@ reasons! {
             applies for another day, in case the change was a mistake.",
         remedy: "If you did not mean the change, run the command in the status. Otherwise wait, or run \
             `create-backup` to apply the change now.";
+    NoRecipients { period: String = "until encryption ends at 2026-03-15 09:30 UTC" }
+        Active: "backup_recipients is empty, so its last keys stay in use {period}: set it again, or set it to none",
+        short: "backup_recipients is empty",
+        next: "set it to a key, or to none",
+        meaning: "`backup_recipients` was emptied, perhaps by a command that failed. Backups are still encrypted. \
+            Encryption ends a day after both this option and `backup_identity` are empty.",
+        remedy: "Set the public keys again. To stop encrypting now, set `backup_recipients=none`.";
     LogWaits { until: String = "2026-03-21" }
         Active: "changes that were not uploaded wait in {WAITING} for a new backup store, until {until}",
         short: "changes that were not uploaded need a store",

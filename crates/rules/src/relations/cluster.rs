@@ -11,6 +11,7 @@ use etcd_charm_ports::etcd::{ClusterId, LogEnd, MemberId, Minor, Version};
 use etcd_charm_ports::juju::{Databag, UnitName};
 
 use super::Changes;
+use crate::relations::recipients::Recipients;
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::relations::refusal::{Refusal, Subject};
 use crate::relations::rollout::{AttachedRollout, Rollout};
@@ -101,8 +102,6 @@ const PAUSED: &str = "paused";
 const REPLACED: &str = "replaced-clusters";
 /// The key for a revision above all that clients have seen.
 const REVISION_CEILING: &str = "revision-ceiling";
-/// The key for the recipients that backups have inherited from a restore.
-const RECIPIENTS: &str = "backup-recipients";
 /// The key for the relations that keep the shared client certificate.
 const INHERITED: &str = "inherited-relations";
 /// The key for the names that the unit's certificates keep.
@@ -229,8 +228,8 @@ pub struct ClusterRecord {
     pub replaced: BTreeSet<ClusterId>,
     /// `revision-ceiling`: a revision above all that clients have seen while the cluster was ahead of the clock.
     pub revision_ceiling: Option<i64>,
-    /// `backup-recipients`: the public keys to which restored data was encrypted, separated by commas.
-    pub recipients: Vec<String>,
+    /// `backup-recipients` and `backup-recipients-state`: the public keys for backups.
+    pub recipients: Recipients,
     /// `recovery`: the last recovery of the quorum.
     pub mark: Option<RecoveryMark>,
     /// `upgrade`: the revision to which every unit should switch, in the channel that it follows.
@@ -258,7 +257,7 @@ impl ClusterRecord {
             cluster: text("cluster-id").and_then(|id| id.parse().ok()),
             replaced: replaced.split(',').filter_map(|id| id.parse().ok()).collect(),
             revision_ceiling: text(REVISION_CEILING).and_then(|revision| revision.parse().ok()),
-            recipients: text(RECIPIENTS).iter().flat_map(|keys| keys.split(',')).map(str::to_owned).collect(),
+            recipients: Recipients::read(bag),
             mark: text(RECOVERY).and_then(|mark| mark.parse().ok()),
             rollout: text(ROLLOUT).and_then(|rollout| rollout.parse().ok()),
             attached: text(ROLLOUT).and_then(|attached| attached.parse().ok()),
@@ -272,14 +271,14 @@ impl ClusterRecord {
         let known = [
             (REPLACED, (!replaced.is_empty()).then(|| replaced.join(","))),
             (REVISION_CEILING, self.revision_ceiling.map(|revision| revision.to_string())),
-            (RECIPIENTS, (!self.recipients.is_empty()).then(|| self.recipients.join(","))),
             ("token", self.token.clone()),
             ("bootstrap-unit", self.bootstrap_unit.as_ref().map(ToString::to_string)),
             ("cluster-id", self.cluster.map(|id| id.to_string())),
             (RECOVERY, self.mark.as_ref().map(ToString::to_string)),
             (ROLLOUT, rollout.or(self.attached.as_ref().map(ToString::to_string))),
         ];
-        known.into_iter().filter_map(|(key, value)| Some((key.to_owned(), Some(value?)))).collect()
+        let known = known.into_iter().filter_map(|(key, value)| Some((key.to_owned(), Some(value?))));
+        known.chain(self.recipients.write()).collect()
     }
 }
 

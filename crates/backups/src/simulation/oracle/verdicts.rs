@@ -27,6 +27,8 @@ pub enum Lie {
     TierDeleted,
     /// Of a period that a tier covers, retention has left only backups from before a restore or a recovery.
     TierOutdated,
+    /// The store has an unencrypted object.
+    Unencrypted,
     /// Something has expired and the store would let it go, but it stays.
     Hoarded,
     /// Log that a service has deleted is reported as lost.

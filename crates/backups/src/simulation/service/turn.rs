@@ -10,23 +10,28 @@ use super::{Disk, Listing, Process, Servers, Snapshot, Watch, agreement, read_cl
 use crate::catalog::listing::{self, Depth};
 use crate::catalog::retention::Expired;
 use crate::catalog::tests::at_once;
-use crate::catalog::{Source, Timeline, audit, flaws, history};
+use crate::catalog::{Manifest, Source, Timeline, audit, flaws, history};
 use crate::coordinator::clocks::ClockReading;
 use crate::coordinator::lineage::{self, Lineage};
-use crate::coordinator::tests::{manifest, settings};
+use crate::coordinator::tests::{self, settings};
 use crate::coordinator::{Audit, Coordinator, Disposition, Found, ListingStart, Member, Start, WatchEnd};
-use crate::format::names::{Drill, Point, Segment, Sums, Tip};
+use crate::format::names::{Drill, Full, Point, Segment, Sums, Tip};
 use crate::restore::plan;
 use crate::simulation::cluster::Cluster;
 use crate::simulation::defects::Defect;
-use crate::simulation::shelf::{self, Entry, Shelf};
-use crate::simulation::stage::{Link, MINUTE, Stage, TICK};
+use crate::simulation::shelf::{self, Backup, Entry, Shelf};
+use crate::simulation::stage::{Link, MINUTE, RECIPIENT, Stage, TICK};
 use crate::simulation::store_rules::refusal;
 use crate::store::writer::unless_stored;
 use crate::time::Timestamp;
 
 /// So many segments fill a unit's spool.
 const SPOOL_MAX: usize = 60;
+
+/// The manifest of every simulated backup.
+fn manifest() -> Manifest {
+    Manifest { recipients: vec![RECIPIENT.to_owned()], ..tests::manifest() }
+}
 
 /// One unit's surroundings during its turn.
 pub(super) struct Turn<'a> {
@@ -56,6 +61,7 @@ impl<'a> Turn<'a> {
             keep: self.stage.options.keep,
             tiers: self.stage.options.tiers,
             log_window_s: self.stage.options.window.as_secs(),
+            recipients: self.stage.recipients.keys().to_vec(),
             ..settings(told.id, told.era)
         }
     }
@@ -226,7 +232,7 @@ impl<'a> Turn<'a> {
             };
             let last = Point { revision: last, at: open.iter().map(|it| it.at).max().unwrap() };
             let sums = Some(Sums { fingerprint: end.state as u64, crc32c: 0 });
-            let is_encrypted = false;
+            let is_encrypted = !coordinator.settings.recipients.is_empty();
             let is_damaged = false;
             let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged };
             self.disk.spool.insert(segment, std::mem::take(&mut open));
@@ -406,7 +412,10 @@ impl<'a> Turn<'a> {
         if self.stage.store_rules.is_full {
             return false;
         }
-        self.shelf.put_full(timeline, snapshot.id, snapshot.state, snapshot.taken_at, self.stage.now);
+        let is_encrypted = !settings.recipients.is_empty();
+        let full = Full { timeline, id: snapshot.id, is_encrypted, bytes: Some(1), is_damaged: false };
+        let Snapshot { state, taken_at, .. } = snapshot;
+        self.shelf.put_full(Backup { full, state, taken_at, stored_at: self.stage.now });
         if !self.is_written(false) {
             return false;
         }

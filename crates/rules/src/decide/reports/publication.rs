@@ -387,9 +387,8 @@ fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
     if let Some(cluster) = started_cluster(w) {
         let journal = w.host.member.restore.as_ref();
         let restored = journal.map(|journal| journal.token.clone());
-        let inherited = journal.map(|journal| &journal.recipients).filter(|keys| !keys.is_empty());
         return Some(ClusterRecord {
-            recipients: inherited.unwrap_or(&agreed.recipients).clone(),
+            recipients: backups::encryption::recipients(w),
             cluster: Some(cluster),
             replaced: restoring::replaced(w, cluster),
             revision_ceiling: revision::ceiling(w),
