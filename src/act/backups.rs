@@ -5,11 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::clock;
 use etcd_charm_ports::host::{self, directory, files, record};
 use etcd_charm_ports::paths::backups::{
     LOOK_AGAIN, MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, TOOL, WAITING, WORK,
 };
 use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::backups::{BackupReport, BackupService, Location, Settings};
 
 use crate::observe;
@@ -89,15 +91,19 @@ fn unit(directory: Option<&str>) -> String {
         .replace("{writable}", &writable)
 }
 
-/// Removes the backup service, and first of all its settings, which have the keys. With `keeps_log`, log that has not
-/// reached the store is kept for the next store.
-pub(super) async fn remove(keeps_log: bool) -> Result<()> {
+/// Removes the backup service, and first of all its settings, which have the keys. If the unit stays, it notes the
+/// time for its status, and keeps log that has not reached the store for the next store.
+pub(super) async fn remove(unit_stays: bool) -> Result<()> {
     record::remove(SETTINGS)?;
+    // Removing the service frees disk space, so a full disk must not prevent that.
+    if unit_stays && let Err(error) = StateFile::BackupsStopped.write_record(&clock::now_s()) {
+        tracing::warn!(%error, "cannot record that the backups have stopped");
+    }
     if let Err(error) = files::remove_if_exists(TOOL) {
         tracing::warn!(%error, "cannot remove {TOOL}");
     }
     let keep = || {
-        let waits = keeps_log && !files::list(Path::new(WORK).join(SPOOL))?.is_empty();
+        let waits = unit_stays && !files::list(Path::new(WORK).join(SPOOL))?.is_empty();
         if waits { move_log(WORK, WAITING) } else { Ok(()) }
     };
     host::BACKUPS.remove(REPORTS, keep).await

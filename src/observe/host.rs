@@ -100,6 +100,7 @@ pub(super) async fn look() -> Result<Host> {
         daemons: Daemons {
             backups: daemons::backups().await?,
             waiting_log_s: daemons::waiting_log_s(),
+            backups_stopped_s: private(StateFile::BackupsStopped)?,
             monitor: daemons::monitor().await?,
         },
         inherited,

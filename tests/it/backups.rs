@@ -86,6 +86,7 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
     let left = "ls -d /var/lib/etcd-charm/backups /etc/systemd/system/etcd-backup.service \
                 /usr/local/bin/etcd-backupctl 2>/dev/null; true";
     wait_until("the service and its keys to go", || model.shell("etcd/0", left).is_empty());
+    model.wait_for("etcd/0", crate::sim::Active, "because the store was removed");
     assert!(
         text(&model.run_action("etcd/0", &["health"])["backups"]["state"]).contains("there are no backups")
     );

@@ -69,6 +69,13 @@ reasons! {
         meaning: "`backup_recipients` was emptied, perhaps by a command that failed. Backups are still encrypted. \
             Encryption ends a day after both this option and `backup_identity` are empty.",
         remedy: "Set the public keys again. To stop encrypting now, set `backup_recipients=none`.";
+    StoreRemoved { at: String = "2026-03-14 09:30 UTC" }
+        Active: "stopped at {at}, because the store was removed: relate a store, or set backup_directory",
+        short: "the store was removed",
+        next: "configure one to resume",
+        meaning: "The relation to the backup store was removed, or `backup_directory` was reset, so nothing is \
+            backed up any more. The existing backups stay in the store.",
+        remedy: "Configure a store again. If you meant to stop the backups, the warning ends after a day.";
     LogWaits { until: String = "2026-03-21" }
         Active: "changes that were not uploaded wait in {WAITING} for a new backup store, until {until}",
         short: "changes that were not uploaded need a store",

@@ -39,6 +39,7 @@ fn set_aside_in(home: &Path) -> Result<()> {
         StateFile::ConfigChange,
         StateFile::Paused,
         StateFile::NoSpace,
+        StateFile::BackupsStopped,
         StateFile::Defragmentation,
     ];
     all.into_iter().try_for_each(|file| record::set_aside(&home.join(file.name()).display().to_string()))
@@ -92,6 +93,8 @@ pub enum StateFile {
     Paused,
     /// A channel or release that was tried and rolled back: its name on the first line, then why.
     UpgradeRefused,
+    /// When backups stopped because their store was removed (Unix time, in seconds).
+    BackupsStopped,
     /// What the snap store had at the last daily check.
     #[strum(serialize = "store-check.json")]
     StoreCheck,

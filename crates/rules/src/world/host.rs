@@ -179,6 +179,8 @@ pub struct Daemons {
     pub backups: Option<BackupService>,
     /// Since when log that no store has taken has been waiting for the next one (Unix time, in seconds).
     pub waiting_log_s: Option<u64>,
+    /// When backups last stopped because their store was removed (Unix time, in seconds).
+    pub backups_stopped_s: Option<u64>,
     /// The service for the charm's metrics and etcd's log, if any of it is there.
     pub monitor: Option<MonitorService>,
 }

@@ -1,5 +1,5 @@
-//! Warnings about valid requests that may not have been meant. The backups work meanwhile, so these warnings are
-//! shown in addition to any failure.
+//! Warnings about valid requests that may not have been meant. They are shown in addition to any failure of
+//! the backups.
 
 use etcd_charm_ports::times;
 
@@ -29,6 +29,14 @@ pub(crate) fn lower_retention(w: &World) -> Option<Warning> {
     Some(Warning::Backups { trouble })
 }
 
+pub(crate) fn store_removed(w: &World) -> Option<Warning> {
+    let stopped_s = w.host.daemons.backups_stopped_s?;
+    if super::are_expected(w) || w.now_s.abs_diff(stopped_s) >= times::DAY_S {
+        return None;
+    }
+    Some(Warning::Backups { trouble: BackupTrouble::StoreRemoved { at: times::minute(stopped_s) } })
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -54,6 +62,18 @@ mod tests {
         assert_eq!(steady::voters(&w.host, &w.etcd, w.now_s), None);
         let [warning] = &warnings::all(&w)[..] else { panic!() };
         warning.to_string()
+    }
+
+    #[test]
+    fn a_removed_store_is_reported_for_a_day_unless_there_is_a_new_one() {
+        let mut w = running();
+        w.host.daemons.backups_stopped_s = Some(w.now_s + 1 - times::DAY_S);
+        assert_eq!(warnings::all(&w), []);
+        w.related.clear();
+        w.host.daemons.backups = None;
+        assert!(warnings::all(&w)[0].to_string().contains("because the store was removed"));
+        w.now_s += 1;
+        assert_eq!(warnings::all(&w), []);
     }
 
     #[test]

@@ -37,6 +37,7 @@ const CHECKS: &[Check] = &[
     // Data or clients are at risk.
     Check::Full(backups::note),
     Check::MachineSign { sign: notices::is_reported, warning: notices::lower_retention },
+    Check::Full(notices::store_removed),
     Check::Full(backups::encryption::note),
     Check::Full(access::note),
     Check::MachineSign {

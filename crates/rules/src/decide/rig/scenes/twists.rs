@@ -76,7 +76,10 @@ pub(super) const TOLD: [Twist; 42] = [
                 .insert("secret:a".into(), SecretContent(Reading::Unknown("permission denied".into())));
         }
     }),
-    twist("log has long been waiting for a store", |w| w.host.daemons.waiting_log_s = Some(0)),
+    twist("log has long been waiting for a store", |w| {
+        w.host.daemons.waiting_log_s = Some(0);
+        w.host.daemons.backups_stopped_s = Some(0);
+    }),
     twist("some of a backup service is there", |w| w.host.daemons.backups = Some(BackupService::default())),
     twist("some of a monitor service is there", |w| w.host.daemons.monitor = Some(Default::default())),
     twist("the window for defragmentation is open, and this member needs one", |w| {
