@@ -6,6 +6,7 @@
 //! - `findings`: what does a listing say about this member's history?
 //! - `role`: which unit writes the change log? This is the state machine; start here.
 //! - `divergence`: does this member have the same data as the others?
+//! - `reversion`: has the whole cluster returned to an earlier revision?
 //! - `recording` and `uploads`: what does the recorder record, and what of that goes to the store?
 //! - `lagging_member`: how does a unit whose member falls behind let another one take over?
 //! - `jobs`: who does the long work, and when?
@@ -26,6 +27,7 @@ pub(crate) mod pruning;
 mod recording;
 mod report;
 mod retention_delay;
+pub(crate) mod reversion;
 mod role;
 pub(crate) mod saved_state;
 #[cfg(test)]

@@ -242,6 +242,7 @@ fn write_reports(shared: &Shared, directory: &Path) -> Result<()> {
     let level = match &report.trouble {
         Some(_) if report.is_critical => "CRITICAL:",
         Some(_) => "WARNING:",
+        None if report.lost_writes.is_some() => "WARNING: the cluster was reverted and has lost writes;",
         None if report.well_until_s.is_none() => "WARNING: not confirmed yet;",
         None => "OK:",
     };

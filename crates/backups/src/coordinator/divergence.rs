@@ -62,7 +62,7 @@ pub(crate) struct ComparisonStart {
 
 impl Coordinator {
     /// The newest timeline, if it is of this cluster and era but this member has another history.
-    fn contradicted_timeline(&self) -> Option<TimelineId> {
+    pub(super) fn contradicted_timeline(&self) -> Option<TimelineId> {
         let view = self.view()?;
         let newest = view.newest?;
         let is_own = newest.cluster == self.settings.cluster && newest.era == Some(self.era());
@@ -93,6 +93,7 @@ impl Coordinator {
     /// Notes that a majority has found this member's data wrong. Its revisions must neither be published later, nor
     /// date those of the member that replaces it.
     pub fn member_has_diverged(&mut self) {
+        self.saved.reversion = None;
         if self.role() == Role::Standby {
             self.discard();
         }

@@ -123,6 +123,9 @@ impl Coordinator {
         }
         self.listings.end(Attempt::Succeeded(self.now()));
         self.findings = Some(findings.clone());
+        if let Some(answer) = answer {
+            self.check_reversion(source, answer);
+        }
         self.reconsider_role(&findings, spool, writer);
     }
 

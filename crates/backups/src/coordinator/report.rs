@@ -36,6 +36,7 @@ impl Coordinator {
             may_pass: self.now() < self.member_absent_at + UNCONFIRMED_MAX,
             figures: self.figures(),
             pending_retention: self.pending_retention(),
+            lost_writes: self.lost_writes(),
         }
     }
 

@@ -11,6 +11,7 @@ use super::clocks::{ClockReading, Clocks, TimeRange};
 use super::lag::Lag;
 use super::previous_stores::PreviousStore;
 use super::retention_delay::RetentionDelay;
+use super::reversion::Reversion;
 use crate::catalog::Source;
 use crate::catalog::retention::Window;
 use crate::format::names::{Full, Origin, Point, Segment, TimelineId, Tip};
@@ -54,6 +55,8 @@ pub struct SavedState {
     /// The last backup by which an operator has applied this unit's retention options.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) retention_applied_by: Option<Point>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) reversion: Option<Reversion>,
 }
 
 /// A timeline that this unit has founded.
@@ -152,6 +155,7 @@ impl SavedState {
         self.cluster = cluster;
         if is_other {
             self.lag = Lag::default();
+            self.reversion = None;
         }
         if has_booted || is_other {
             self.lag.doubt(self.now());

@@ -8,6 +8,7 @@ mod divergence;
 mod health;
 mod restores;
 mod retention;
+mod reversion;
 mod tiers;
 mod verdicts;
 
@@ -34,6 +35,8 @@ pub struct Oracle {
     troubles: Troubles,
     /// For how long all members and services have run beside a diverged member.
     detectable_for: Duration,
+    /// The cluster has been set back at some time.
+    was_reverted: bool,
 }
 
 impl Oracle {
@@ -44,6 +47,7 @@ impl Oracle {
             random: fastrand::Rng::with_seed(!scenario.timing),
             clocks: WrongClocks::default(),
             detectable_for: Duration::ZERO,
+            was_reverted: false,
             troubles: Troubles::new(scenario.deployment.units),
         }
     }
@@ -67,6 +71,7 @@ impl Oracle {
     pub fn note(&mut self, stage: &Stage, services: &[Service], fault: Fault) {
         self.clocks.note(stage, services, fault);
         self.troubles.note(stage, fault);
+        self.was_reverted |= matches!(fault, Fault::SetBack(..) | Fault::RevertDisks(_));
         if stage.etcd.diverged.is_none() {
             self.detectable_for = Duration::ZERO;
         }

@@ -169,3 +169,30 @@ fn a_clock_that_was_corrected_while_the_service_was_down_is_doubted_only_for_a_w
         assert_true(ONE_UNIT, &[&corrected[..], &[Calm, Days(5), Calm]].concat());
     }
 }
+
+#[test]
+fn a_reverted_cluster_is_reported_for_a_day_with_a_restore_that_returns_the_lost_writes() {
+    for deployment in [ONE_UNIT, THREE_UNITS] {
+        let after = |later: &[Fault]| {
+            let faults = [&[busy(20), idle(10), CopyDisks, busy(40), idle(10)], later].concat();
+            run::played(&Scenario { deployment, faults, timing: 0 }, None, Mode::Quick)
+        };
+        let lost = after(&[]).stage.etcd.living().present();
+        for revert in [SetBack(40, 0), RevertDisks(0)] {
+            // The second cluster passes the lost revision again.
+            for writes in [20, 80] {
+                let run = after(&[revert, busy(writes), Hours(23)]);
+                let target = run.services[0].advised_restore().unwrap();
+                let restored = run.stage.shelves[0].restore_target(target, run.stage.member(0));
+                assert_eq!(
+                    restored.map(|it| it.state()),
+                    Ok(lost),
+                    "{revert:?}, {writes} writes, {target:?}"
+                );
+            }
+            for end in [Hours(24), Restore] {
+                assert_eq!(after(&[revert, busy(20), end, busy(20)]).services[0].advised_restore(), None);
+            }
+        }
+    }
+}

@@ -33,9 +33,9 @@ pub enum Mode {
     Narrated,
 }
 
-struct Run {
-    stage: Stage,
-    services: Vec<Service>,
+pub struct Run {
+    pub stage: Stage,
+    pub services: Vec<Service>,
     oracle: Oracle,
     copy: Option<DiskCopy>,
     /// The options that the operator means, while a slip lasts.
@@ -55,6 +55,11 @@ struct DiskCopy {
 }
 
 pub fn play(scenario: &Scenario, defect: Option<Defect>, mode: Mode) -> Verdicts {
+    played(scenario, defect, mode).oracle.verdicts
+}
+
+/// Everything as it is at the end of the scenario.
+pub fn played(scenario: &Scenario, defect: Option<Defect>, mode: Mode) -> Run {
     let stage = Stage::new(scenario, defect);
     let services = (0..stage.machines.len()).map(Service::new).collect();
     let oracle = Oracle::new(scenario);
@@ -66,7 +71,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, mode: Mode) -> Verdicts
     if mode != Mode::Quick {
         run.oracle.check_many_restores(&run.stage);
     }
-    run.oracle.verdicts
+    run
 }
 
 impl Run {
@@ -386,6 +391,7 @@ impl Run {
         self.ticks(18);
         self.await_steady_log();
         self.oracle.check_reported_holes(&self.stage, &self.services);
+        self.oracle.check_reported_reversions(&self.stage, &self.services);
         self.oracle.check_loss(&self.stage, &self.services);
         for unit in 0..self.stage.shelves.len() {
             self.services[unit].create_backup(&self.stage, true);

@@ -21,6 +21,7 @@ use crate::coordinator::saved_state::SavedState;
 use crate::coordinator::trouble::{Trouble, Warning};
 use crate::coordinator::{Coordinator, ListingStart};
 use crate::format::names::{Point, Segment};
+use crate::restore::target::Target;
 use crate::time::Timestamp;
 
 /// What outlasts a kill.
@@ -134,6 +135,11 @@ impl fmt::Display for Service {
 impl Service {
     pub fn new(unit: usize) -> Service {
         Service { unit, remembers_since: Timestamp::MAX, ..Service::default() }
+    }
+
+    /// What the status advises restoring, if it reports lost writes.
+    pub fn advised_restore(&self) -> Option<Target> {
+        Some(self.process.as_ref()?.coordinator.reversion()?.target())
     }
 
     pub fn spooled(&self) -> usize {

@@ -10,7 +10,7 @@ use crate::catalog::folding::Cuts;
 use crate::catalog::listing::{self, Depth};
 use crate::catalog::retention::Expired;
 use crate::catalog::tests::at_once;
-use crate::catalog::{Source, Timeline, history};
+use crate::catalog::{Source, Timeline};
 use crate::coordinator;
 use crate::coordinator::lineage::{self, Answer, Lineage};
 use crate::format::names::{Full, Point, Segment, TimelineId, Tip};
@@ -289,9 +289,12 @@ impl Shelf {
             Wish::Time(at) => Until::Time(at),
             Wish::Latest => Until::End,
         };
-        let target = Target { until, backup: None };
+        self.restore_target(Target { until, backup: None }, member)
+    }
+
+    pub fn restore_target(&self, target: Target, member: Option<&Cluster>) -> Result<Restored, Unavailable> {
         let source = self.list_to(target.depth());
-        let histories = history::all(&source);
+        let histories = target.histories(&source);
         let living = member.map(|member| {
             let settings = coordinator::tests::settings(member.id, member.era);
             let lineage = |newest: &Timeline| lineage::of(newest, &settings, 0, answer(member, newest.tip()));
@@ -299,7 +302,7 @@ impl Shelf {
             Living { cluster: member.id, revision: member.revision(), is_proved }
         });
         let mut read = by_time::Read::new();
-        if let Wish::Time(at) = wish {
+        if let Until::Time(at) = target.until {
             let stretch = |(revision, entry): (i64, &Entry)| Stretch {
                 first: Point { revision, at: entry.after },
                 last: Point { revision, at: entry.at },

@@ -191,6 +191,18 @@ reasons! {
             at its quota, the write-ahead log, and snapd's copy of both.",
         remedy: "No action is needed. The charm will move the data once there is [enough free disk \
             space](machines.md#free-disk-space) or storage is attached.";
+    WritesLost {
+        loss: String = "the cluster went back from revision 129 to 78, and has lost writes",
+        check: String = "juju run etcd/leader restore revision=129 backup-id=… check=true --wait=30m"
+    }
+        Active: "{loss}; to check a restore of them: {check}",
+        short: "the cluster was reverted and lost writes",
+        flags: ThreatensCluster,
+        meaning: "The backup store has later revisions than the cluster, although there was no restore or quorum \
+            recovery. The machines' disks or the etcd snap were probably reverted.",
+        remedy: "Run the command in the status, and then [restore](../how-to/restore.md) if you need the lost \
+            writes more than those made since. Otherwise restart all clients, which may have cached the lost \
+            writes. The warning ends after a day.";
     Backups { trouble: BackupTrouble }
         Active: "backups: {trouble}",
         short_from: trouble.short().prefixed("backups: "),

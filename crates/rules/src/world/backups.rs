@@ -182,18 +182,33 @@ pub struct BackupReport {
     pub figures: Figures,
     /// A lower retention that is about to delete backups.
     pub pending_retention: Option<PendingRetention>,
+    /// The cluster has returned to an earlier revision within the last day.
+    pub lost_writes: Option<LostWrites>,
 }
 
 impl BackupReport {
     /// Whether the operator has to be warned even if the backups work.
     pub fn has_notice(&self) -> bool {
-        self.pending_retention.is_some()
+        self.pending_retention.is_some() || self.lost_writes.is_some()
     }
 
     /// Whether this report is recent enough to show that the service still works.
     pub fn is_fresh(&self, now_s: u64) -> bool {
         now_s.abs_diff(self.at_s) < BACKUP_SERVICE_SILENT_S
     }
+}
+
+/// Writes that the backup store has and the cluster has lost, without a restore or a recovery.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[serde(rename_all = "kebab-case")]
+#[display("the cluster went back from revision {from} to {to}, and has lost writes")]
+pub struct LostWrites {
+    /// The last revision that can be restored of the earlier history.
+    pub from: i64,
+    /// The revision at which the service found the cluster.
+    pub to: i64,
+    /// The parameters of `restore` that select the lost state, each after a blank.
+    pub restore_parameters: String,
 }
 
 /// What the metrics about backups are made of. Times are Unix times, in seconds.

@@ -16,6 +16,14 @@ pub(crate) fn is_reported(host: &Host, _: &Etcd, _now_s: u64) -> bool {
     report(host).is_some_and(BackupReport::has_notice)
 }
 
+pub(crate) fn lost_writes(w: &World) -> Option<Warning> {
+    let lost = report(&w.host)?.lost_writes.as_ref()?;
+    let application = w.unit.application();
+    let check =
+        format!("juju run {application}/leader restore{} check=true --wait=30m", lost.restore_parameters);
+    Some(Warning::WritesLost { loss: lost.to_string(), check })
+}
+
 pub(crate) fn lower_retention(w: &World) -> Option<Warning> {
     let pending = report(&w.host)?.pending_retention?;
     let reductions = pending.reductions();
@@ -46,6 +54,7 @@ mod tests {
     use crate::decide::reports::warnings;
     use crate::decide::steady;
     use crate::options::Options;
+    use crate::world::backups::LostWrites;
     use crate::world::retention::{PendingRetention, Retention};
 
     fn retention(keep: usize, tiers: &str, window: &str) -> Retention {
@@ -62,6 +71,16 @@ mod tests {
         assert_eq!(steady::voters(&w.host, &w.etcd, w.now_s), None);
         let [warning] = &warnings::all(&w)[..] else { panic!() };
         warning.to_string()
+    }
+
+    #[test]
+    fn lost_writes_are_reported_with_a_command_that_only_checks() {
+        let lost = LostWrites { from: 129, to: 78, restore_parameters: " revision=129".into() };
+        assert_eq!(
+            warning(BackupReport { lost_writes: Some(lost), ..BackupReport::default() }),
+            "the cluster went back from revision 129 to 78, and has lost writes; to check a restore of them: juju \
+             run etcd/leader restore revision=129 check=true --wait=30m"
+        );
     }
 
     #[test]

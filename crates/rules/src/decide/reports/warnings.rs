@@ -35,6 +35,7 @@ const CHECKS: &[Check] = &[
     Check::Full(paused::note),
     Check::Full(in_maintenance),
     // Data or clients are at risk.
+    Check::MachineSign { sign: notices::is_reported, warning: notices::lost_writes },
     Check::Full(backups::note),
     Check::MachineSign { sign: notices::is_reported, warning: notices::lower_retention },
     Check::Full(notices::store_removed),

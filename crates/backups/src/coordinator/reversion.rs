@@ -1,0 +1,109 @@
+//! Notices that the cluster has returned to an earlier revision without a restore or a recovery, as it does when its
+//! disks or its snap are reverted. Pure.
+
+use std::time::Duration;
+
+use etcd_charm_rules::world::backups::LostWrites;
+use serde::{Deserialize, Serialize};
+
+use super::Coordinator;
+use super::lineage::{Answer, Lineage};
+use crate::catalog::Source;
+use crate::catalog::history::{self, History};
+use crate::format::names::{Point, TimelineId};
+use crate::front::Front;
+use crate::restore::target::{Target, Until};
+use crate::time::ServiceTime;
+
+const REPORTED_FOR: Duration = Duration::from_hours(24);
+
+/// A history that the store has and the cluster has lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Reversion {
+    #[serde(rename = "found-s")]
+    found_at: ServiceTime,
+    found_revision: i64,
+    timeline: TimelineId,
+    /// The last full backup of the lost history.
+    backup: Point,
+    /// The last state of the lost history that can be restored.
+    end: Point,
+    /// The cluster has reached the same revision again from the same backup.
+    is_revision_reused: bool,
+}
+
+impl Reversion {
+    /// What to restore in order to get the lost writes back.
+    pub fn target(&self) -> Target {
+        let until = if self.is_revision_reused {
+            Until::Time(self.end.at)
+        } else {
+            Until::Revision(self.end.revision)
+        };
+        Target { until, backup: Some(self.backup) }
+    }
+}
+
+impl Coordinator {
+    /// Compares the member's answer with the listing that has just ended.
+    pub(super) fn check_reversion(&mut self, source: &Source, answer: Answer) {
+        let now = self.now();
+        self.saved.reversion.take_if(|reversion| now >= reversion.found_at + REPORTED_FOR);
+        if let Some(found) = self.find_reversion(answer)
+            && self.saved.reversion.is_none_or(|known| known.timeline != found.timeline)
+        {
+            self.saved.reversion = Some(found);
+        }
+        self.saved.reversion = self.saved.reversion.and_then(|known| self.updated_reversion(known, source));
+    }
+
+    fn find_reversion(&self, answer: Answer) -> Option<Reversion> {
+        let timeline = self.contradicted_timeline()?;
+        let view = self.view()?;
+        let end = view.last_span?.to;
+        if answer.revision >= end.revision {
+            return None;
+        }
+        Some(Reversion {
+            found_at: self.now(),
+            found_revision: answer.revision,
+            timeline,
+            backup: view.full?.id,
+            end,
+            is_revision_reused: false,
+        })
+    }
+
+    /// `None` if the cluster has the lost history after all, because only this unit's member had lacked it.
+    fn updated_reversion(&self, mut known: Reversion, source: &Source) -> Option<Reversion> {
+        let Some(newest) = history::newest(source) else { return Some(known) };
+        let has_lost_end = newest.has(known.timeline, known.end.revision);
+        if has_lost_end && self.view().is_some_and(|view| view.lineage == Some(Lineage::Proved)) {
+            return None;
+        }
+        // The last segments of the lost history may reach the store late.
+        let lost = source.timeline(known.timeline).map(|timeline| History::of(source, timeline));
+        if let Some(last) = lost.and_then(|lost| lost.chain(known.end.revision).last()) {
+            known.end = last.last;
+        }
+        let shares_backup = newest.fulls.iter().any(|full| full.id == known.backup);
+        known.is_revision_reused |=
+            shares_backup && !has_lost_end && newest.timeline.highest() >= known.end.revision;
+        Some(known)
+    }
+
+    /// The reversion, unless this member may merely differ from the others.
+    pub fn reversion(&self) -> Option<Reversion> {
+        self.saved.reversion.filter(|_| self.member.is_some() && !self.awaits_comparison())
+    }
+
+    pub(super) fn lost_writes(&self) -> Option<LostWrites> {
+        let reversion = self.reversion()?;
+        Some(LostWrites {
+            from: reversion.end.revision,
+            to: reversion.found_revision,
+            restore_parameters: reversion.target().in_words(Front::Charm),
+        })
+    }
+}
