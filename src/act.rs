@@ -27,6 +27,7 @@ mod restart;
 mod restart_lock;
 mod rollback;
 mod snap;
+mod snap_revisions;
 mod storage;
 mod upgrade;
 mod warning;
@@ -109,6 +110,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::FormatStorage { id, device } => Ok(storage::format(id, device, world).await?),
         Step::MountStorage { unit, rules } => Ok(storage::mount(unit, rules, world).await?),
         Step::GrowStorage(device) => Ok(host::volume::grow(device).await?),
+        Step::RemoveSnapRevisions(numbers) => Ok(snap_revisions::remove(numbers).await?),
         Step::PutAway(paths) => Ok(files::put_away(paths)?),
         Step::RemoveLeftovers(leftovers) => Ok(files::remove_leftovers(leftovers).await?),
         Step::AdoptStorage { device, uuid, label } => Ok(storage::adopt(device, uuid, *label).await?),

@@ -33,7 +33,7 @@ use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::trial::{Start, Trial, Tried, Verdict, are_too_few};
 
 use super::rollback::{self, RollbackUnsafe, installed};
-use super::{StepError, membership, restart, restart_lock, snap};
+use super::{StepError, membership, restart, restart_lock, snap, snap_revisions};
 use crate::observe;
 
 /// `put` installs the new etcd or leaves everything unchanged; afterwards the server must become healthy.
@@ -42,6 +42,7 @@ pub(super) async fn replace(
     put: impl AsyncFnOnce() -> Result<()>,
     world: &World,
 ) -> Result<(), StepError> {
+    snap_revisions::rescue_newer_data(world)?;
     let is_by_snapd = is_by_snapd(&pending, world);
     if is_by_snapd && world.own_status().is_some() {
         restart_lock::prolong(world).await?;

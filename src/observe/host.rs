@@ -53,6 +53,7 @@ pub(super) async fn look() -> Result<Host> {
     let mut host = Host {
         software: Software {
             snap,
+            inactive_revisions: kept::inactive_revisions(&place).into(),
             unready,
             source: None,
             has_nftables: host::PortFilter::is_installed(),

@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use etcd_charm_backups::snapshot::restoring::swap::SCRATCH_DIR;
-use etcd_charm_ports::host::{directory, disk, files};
+use etcd_charm_ports::host::{self, InactiveRevision, directory, disk, files};
 use etcd_charm_ports::paths;
 use etcd_charm_rules::state;
 use etcd_charm_rules::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
@@ -42,6 +42,14 @@ pub(super) fn kept(place: &Place) -> Kept {
     }
     let percent = |(bytes, total): &(u64, u64)| bytes.saturating_mul(100) / (*total).max(1);
     Kept { copies, percent: disks.values().map(percent).max().unwrap_or(0) }
+}
+
+/// The snap's inactive revisions. An operator's `data-dir` may lie in the directory of one, which is then left out.
+pub(super) fn inactive_revisions(place: &Place) -> anyhow::Result<Vec<InactiveRevision>> {
+    let data = Path::new(paths::REVISIONS);
+    let mut all = host::inactive_revisions(data, Path::new("/snap/etcd"))?;
+    all.retain(|revision| !is_in_use(&data.join(&revision.number), place));
+    Ok(all)
 }
 
 fn listed(home: &str, is_wanted: fn(&str) -> bool) -> Vec<PathBuf> {

@@ -87,6 +87,8 @@ fn a_cluster_upgrades_under_load_after_a_version_that_does_not_start() {
     model.configure("channel=3.5/stable").settle(3);
     for unit in model.units("etcd") {
         assert!(version(&model, &unit).starts_with("3.5."), "{unit}");
+        let reverted = model.shell(&unit, "snap revert etcd 2>&1; true");
+        assert!(reverted.contains("no revision to revert to"), "{unit}: {reverted}");
     }
     let saved = model.shell("etcd/0", "ls /var/lib/etcd-charm/before-upgrade");
     assert_eq!(saved.lines().count(), 2, "one before each try: {saved}");
@@ -129,6 +131,21 @@ fn a_version_that_wrote_data_but_does_not_serve_is_rolled_back() {
 
     model.configure("channel=3.4/stable").settle(3);
     writer.stop(RESTART_MS);
+    model.assert_no_hook_failed();
+}
+
+#[test]
+fn an_upgrade_keeps_the_writes_that_snap_revert_has_discarded() {
+    let model = crate::backups::cluster(crate::PRESENT, 1, &[]);
+    model.settle(1);
+    // No hook runs between these commands, so the previous revision is still installed.
+    model.shell("etcd/0", "snap refresh etcd --channel=3.5/candidate");
+    model.etcdctl("etcd/0", "put --command-timeout=60s --dial-timeout=60s later only-in-the-newer-revision");
+    model.shell("etcd/0", "snap revert etcd && snap switch etcd --channel=3.5/stable");
+    model.configure("snapshot_count=5000").settle(1);
+    model.configure("channel=3.5/candidate").settle(1);
+    let found = model.shell("etcd/0", "grep -rl only-in-the-newer-revision /var/lib/etcd-charm/kept");
+    assert!(found.contains("member.snap-revision-"), "{found}");
     model.assert_no_hook_failed();
 }
 

@@ -31,7 +31,7 @@ pub use releases::{Release, Releases};
 pub use rsa_key::rsa_key;
 #[cfg(any(test, feature = "testing"))]
 pub use snap::tests::Host as FakeSnapd;
-pub use snap::{Installed, Offer, Snap, SnapError};
+pub use snap::{InactiveRevision, Installed, Offer, Snap, SnapError, inactive_revisions};
 pub use systemd::{Active, Load, Service, ServiceState};
 pub use trust_store::TrustStore;
 pub use v2_keys::v2_keys;

@@ -38,7 +38,9 @@ use self::disasters::{recovering, restoring};
 use self::members::{divergence, etcd_users, healing, leaving, membership, paused, set_back, startup_check};
 use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
 use self::server::{defragmentation, fallback, no_space, service, warnings};
-use self::versions::{attached_snap, install, release, snapd, upgrade, upgrade_window, v2_cleanup};
+use self::versions::{
+    attached_snap, install, old_revisions, release, snapd, upgrade, upgrade_window, v2_cleanup,
+};
 use crate::event::{Event, LeavingHook};
 use crate::reason::Reason;
 use crate::world::World;
@@ -243,5 +245,6 @@ fn tidy_up(w: &World) -> Option<Next> {
         .or_else(|| inherited::rest(w))
         .or_else(|| ownership::record(w))
         .or_else(|| kept::next(w))
+        .or_else(|| old_revisions::next(w))
         .or_else(|| defragmentation::next(w))
 }

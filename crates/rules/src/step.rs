@@ -164,6 +164,9 @@ pub enum Step {
         /// What prevents etcd from starting without it.
         rules: &'static str,
     },
+    /// Remove these inactive revisions of the snap, with their outdated copies of the data.
+    #[display("Removing unused revisions of the etcd snap: {}", _0.join(", "))]
+    RemoveSnapRevisions(Vec<String>),
     /// Move copies of earlier data out of the directory that snapd copies at every refresh.
     #[display("Moving old data out of the directory that snapd copies: {}", _0.join(", "))]
     PutAway(Vec<String>),

@@ -68,6 +68,7 @@ pub const TABLE: Table = Table {
         Group { states: ONE, calls: &[QUESTIONS, REFUSED, CHANGES, MOVES] },
         Group { states: OTHERS, calls: &[QUESTIONS, MOVES] },
         Group { states: REFRESHING, calls: &[MEANWHILE] },
+        Group { states: UPGRADED, calls: &[REMOVE_REVISION] },
         Group { states: HALF_WAY, calls: &[REPAIR] },
         Group { states: OPTIONS, calls: &[SETTINGS] },
     ],
@@ -316,6 +317,18 @@ const REPAIR: &[Call] = &[
         effect: "snap enable probe; changed",
     },
 ];
+
+const UPGRADED: &[State] = &[State {
+    name: "upgraded, with the previous revision",
+    files: "",
+    brought: "fresh upgraded; snap install probe --channel=1.0/stable; serving; data one; snap refresh probe --channel=1.1/stable; data two",
+}];
+
+const REMOVE_REVISION: &[Call] = &[Call {
+    words: &["snap", "remove", "probe", "--revision=11"],
+    reads: Reads::Refusal,
+    effect: "changed",
+}];
 
 const SETTINGS: &[Call] = &[
     Call { words: &["snap", "get", "-d", "system"], reads: Reads::Code, effect: "settings" },

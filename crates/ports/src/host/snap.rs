@@ -2,6 +2,7 @@
 //! need its daemon; changes go through the `snap` command, whose errors are distinguished by their messages.
 
 mod channels;
+mod revisions;
 mod settings;
 
 use std::ffi::OsString;
@@ -15,6 +16,7 @@ use super::files;
 use crate::process::{Output, ProcessError, Run};
 
 pub use channels::Offer;
+pub use revisions::{InactiveRevision, inactive_revisions};
 
 /// A change includes downloads and copying the snap's data; slow networks and large databases need time.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20 * 60);
@@ -207,6 +209,11 @@ impl Snap {
         }
         let flag = purge.then_some("--purge");
         self.change(["remove"].into_iter().chain(flag).chain([self.name.as_str()])).await
+    }
+
+    /// Removes a revision with its data. snapd refuses that for the revision in use.
+    pub async fn remove_revision(&self, number: &str) -> Result<(), SnapError> {
+        self.change(["remove", &self.name, &format!("--revision={number}")]).await
     }
 
     /// Gives snapd a file with signed assertions.

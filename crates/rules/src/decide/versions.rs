@@ -4,6 +4,7 @@ pub(crate) mod attached_snap;
 pub mod downgrade;
 pub(crate) mod goal;
 pub mod install;
+pub(crate) mod old_revisions;
 pub(crate) mod outdated;
 pub mod release;
 pub(crate) mod snapd;

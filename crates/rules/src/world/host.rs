@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_charm_ports::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Version};
-use etcd_charm_ports::host::{DaemonState, Installed, Release};
+use etcd_charm_ports::host::{DaemonState, InactiveRevision, Installed, Release};
 use etcd_charm_ports::tls::Certificate;
 
 use super::backups::BackupService;
@@ -46,6 +46,8 @@ pub struct Host {
 pub struct Software {
     /// The etcd snap.
     pub snap: Reading<Option<Installed>>,
+    /// The snap's other revisions, except any in whose directory etcd is configured to keep its data.
+    pub inactive_revisions: Reading<Vec<InactiveRevision>>,
     /// Why the snap cannot be used right now although it is installed.
     pub unready: Option<Unready>,
     /// Where to install etcd from if it is missing.

@@ -198,6 +198,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(w.host.server.lifetime.failed_startup_check, "no check has failed")
         }
         Step::CompareMembers => demand(w.members().is_some(), "a comparison needs a quorum"),
+        Step::RemoveSnapRevisions(numbers) => data::check_removed_revisions(w, numbers),
         Step::PutAway(paths) => data::check_put_away(w, paths),
         Step::DistrustAuthority => {
             demand(w.event.is_leaving() || w.authority.is_internal(), "this unit still needs its authority")

@@ -124,6 +124,7 @@ fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
             unready: None,
             source: Some(Source::Channel("3.4/stable".parse().unwrap())),
             package: false,
+            inactive_revisions: Reading::Known(Vec::new()),
             has_nftables: true,
             releases: Releases::default(),
             snapd: SnapdRecord::default(),
@@ -397,6 +398,11 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
         Step::SetSnapd(options) => {
             (host.software.snapd, host.software.snapd_says) =
                 (options.clone(), SnapdSays::nothing("it was changed since"));
+        }
+        Step::RemoveSnapRevisions(numbers) => {
+            if let Reading::Known(all) = &mut host.software.inactive_revisions {
+                all.retain(|revision| !numbers.contains(&revision.number));
+            }
         }
         Step::HoldSnap => {
             host.software.snapd.hold = Some(Hold::Held);

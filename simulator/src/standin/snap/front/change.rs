@@ -89,16 +89,14 @@ impl Change<'_> {
             let links = Links { root: &self.front.root, name };
             links.hide(numbers)?;
             let named = self.arguments.given.contains(name);
-            let mut asked_for_revision = false;
             for (revision, number) in numbers.iter().filter(|_| named) {
                 for word in &mut words {
                     if *word == format!("--revision={number}") {
                         *word = format!("--revision={revision}");
-                        asked_for_revision = true;
                     }
                 }
             }
-            if named && is_removal && !asked_for_revision {
+            if named && is_removal && self.arguments.revision.is_none() {
                 numbers.iter().try_for_each(|(revision, number)| links.remove(revision, number))?;
             }
         }

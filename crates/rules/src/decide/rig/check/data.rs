@@ -349,6 +349,15 @@ pub(super) fn check_put_away(w: &World, paths: &[String]) -> Verdict {
     demand(!paths.iter().any(is_used), "etcd is running on it")
 }
 
+pub(super) fn check_removed_revisions(w: &World, numbers: &[String]) -> Verdict {
+    demand(w.host.software.pending_upgrade.is_none(), "a rollback may need the previous revision")?;
+    demand(w.host.disk.deleted.is_none(), "the data in use was deleted")?;
+    demand(w.own_status().is_some() && w.members().is_some(), "the data in use may not serve")?;
+    let mut inactive = w.host.software.inactive_revisions.known().into_iter().flatten();
+    let removes_newer = inactive.any(|revision| revision.may_be_newer && numbers.contains(&revision.number));
+    demand(!removes_newer, "it may have the only copy of some writes")
+}
+
 pub(super) fn check_removed_files(paths: &[String]) -> Verdict {
     let is_own = |path: &String| {
         let path = Path::new(path);

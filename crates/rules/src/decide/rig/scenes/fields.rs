@@ -42,7 +42,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         }),
         texts!(&w.host => Host { software, server, tls, disk, member, daemons, inherited, checks }),
         texts!(&w.host.software => Software {
-            snap, unready, source, package, has_nftables, releases, snapd, snapd_says,
+            snap, inactive_revisions, unready, source, package, has_nftables, releases, snapd, snapd_says,
             tracked_channel, pending_upgrade, store_check, upgrade_refused,
         }),
         texts!(&w.host.server => Server {

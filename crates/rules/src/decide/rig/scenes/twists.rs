@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use etcd_charm_ports::etcd::{
     Alarm, AlarmKind, ClusterId, Identity, LogEnd, MemberId, MemberStatus, Permission, Roster,
 };
-use etcd_charm_ports::host::{Installed, Offer};
+use etcd_charm_ports::host::{InactiveRevision, Installed, Offer};
 use etcd_charm_ports::paths::{DATA, NRPE_PLUGINS};
 
 use crate::decide::rig::worlds::fill_database;
@@ -61,7 +61,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 42] = [
+pub(super) const TOLD: [Twist; 43] = [
     twist("the other units have rejected a configuration", |w| {
         for peer in w.juju.peers.units.values_mut() {
             peer.record.refused_config = Some(Refusal::new("debug", "it ended"));
@@ -75,6 +75,11 @@ pub(super) const TOLD: [Twist; 42] = [
                 .secrets
                 .insert("secret:a".into(), SecretContent(Reading::Unknown("permission denied".into())));
         }
+    }),
+    twist("the snap has an older and a newer revision", |w| {
+        let revision = |number: &str, may_be_newer| InactiveRevision { number: number.into(), may_be_newer };
+        w.host.software.inactive_revisions =
+            Reading::Known(vec![revision("1", false), revision("999", true)]);
     }),
     twist("log has long been waiting for a store", |w| {
         w.host.daemons.waiting_log_s = Some(0);
