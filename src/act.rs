@@ -111,6 +111,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::MountStorage { unit, rules } => Ok(storage::mount(unit, rules, world).await?),
         Step::GrowStorage(device) => Ok(host::volume::grow(device).await?),
         Step::RemoveSnapRevisions(numbers) => Ok(snap_revisions::remove(numbers).await?),
+        Step::RecordReleaseSource(source) => Ok(StateFile::VerifiedSources.add_line(source)?),
         Step::PutAway(paths) => Ok(files::put_away(paths)?),
         Step::RemoveLeftovers(leftovers) => Ok(files::remove_leftovers(leftovers).await?),
         Step::AdoptStorage { device, uuid, label } => Ok(storage::adopt(device, uuid, *label).await?),

@@ -30,7 +30,7 @@ pub(super) async fn prepare(
         tools.status_set(&status).await.context("cannot set the status")?;
     }
     download::prepare(wanted, download::UPSTREAM, proxies, &Releases::system()).await?;
-    Ok(())
+    Ok(StateFile::VerifiedSources.add_line(&wanted.fingerprint())?)
 }
 
 /// Replaces a running server while the others are healthy, under their lock. If the new release does not

@@ -171,6 +171,7 @@ fn releases() -> Result<Releases> {
             .with_context(|| format!("cannot tell which release in {home} is running"))?,
         upstream: ready.iter().filter(|release| releases.is_upstreams(release)).cloned().collect(),
         ready,
+        verified_sources: StateFile::VerifiedSources.lines()?,
         unit: text(host::release_service().path())?,
     })
 }

@@ -246,5 +246,6 @@ fn tidy_up(w: &World) -> Option<Next> {
         .or_else(|| ownership::record(w))
         .or_else(|| kept::next(w))
         .or_else(|| old_revisions::next(w))
+        .or_else(|| release::record_source(w))
         .or_else(|| defragmentation::next(w))
 }

@@ -167,6 +167,9 @@ pub enum Step {
     /// Remove these inactive revisions of the snap, with their outdated copies of the data.
     #[display("Removing unused revisions of the etcd snap: {}", _0.join(", "))]
     RemoveSnapRevisions(Vec<String>),
+    /// Record this fingerprint of the options from which the running release was installed.
+    #[display("Recording the source of the installed release")]
+    RecordReleaseSource(String),
     /// Move copies of earlier data out of the directory that snapd copies at every refresh.
     #[display("Moving old data out of the directory that snapd copies: {}", _0.join(", "))]
     PutAway(Vec<String>),

@@ -4,6 +4,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::{Minor, Version};
 
 use super::{Fault, OptionError, typed};
@@ -27,6 +28,18 @@ pub enum WantedRelease {
         /// Its expected checksum.
         sum: Checksum,
     },
+}
+
+impl WantedRelease {
+    /// Identifies this combination of location and checksum, without revealing a URL's password.
+    pub fn fingerprint(&self) -> String {
+        let (location, sum) = match self {
+            WantedRelease::Upstream { version, sum } => (version.to_string(), sum.as_ref()),
+            WantedRelease::Tarball { source: ReleaseSource::Url(url), sum } => (url.clone(), Some(sum)),
+            WantedRelease::Tarball { source, sum } => (source.to_string(), Some(sum)),
+        };
+        hex(sha256(format!("{location} {}", sum.map_or("", Checksum::digits))))
+    }
 }
 
 /// Where a release tarball is.

@@ -95,6 +95,8 @@ pub enum StateFile {
     UpgradeRefused,
     /// When backups stopped because their store was removed (Unix time, in seconds).
     BackupsStopped,
+    /// The fingerprints of the `bin-source` and `source-sum` values that have matched each other, one per line.
+    VerifiedSources,
     /// What the snap store had at the last daily check.
     #[strum(serialize = "store-check.json")]
     StoreCheck,

@@ -362,6 +362,8 @@ pub struct Releases {
     pub ready: Vec<Release>,
     /// Those of them whose checksum upstream has published.
     pub upstream: Vec<Release>,
+    /// The fingerprints of the options whose tarball has matched its checksum. Earlier charms recorded none.
+    pub verified_sources: BTreeSet<String>,
     /// The unit file of their service.
     pub unit: Option<String>,
 }

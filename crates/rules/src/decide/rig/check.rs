@@ -211,6 +211,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         | Step::PrepareRelease { .. }
         | Step::WriteReleaseUnit(_)
         | Step::SetSnapd(_)
+        | Step::RecordReleaseSource(_)
         | Step::HoldSnap
         | Step::WriteDropIn(_)
         | Step::SpellOutV2(_)

@@ -369,7 +369,9 @@ pub fn converge_files(w: &mut World) {
             Next::Do(Step::WriteConfig { settings, version, .. }) => {
                 w.host.server.config = Some(ConfigFile::new(settings.render(&version)))
             }
-            Next::Do(Step::WriteShellProfile(text)) => w.host.tls.shell_profile = Some(text),
+            Next::Do(step @ (Step::WriteShellProfile(_) | Step::RecordReleaseSource(_))) => {
+                written(&mut w.host, &step);
+            }
             _ => return,
         }
     }
@@ -403,6 +405,9 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
             if let Reading::Known(all) = &mut host.software.inactive_revisions {
                 all.retain(|revision| !numbers.contains(&revision.number));
             }
+        }
+        Step::RecordReleaseSource(source) => {
+            host.software.releases.verified_sources.insert(source.clone());
         }
         Step::HoldSnap => {
             host.software.snapd.hold = Some(Hold::Held);

@@ -100,12 +100,19 @@ pub(crate) fn ready_release<'a>(w: &'a World, wanted: &WantedRelease) -> Option<
 
 fn is_wanted(w: &World, release: &Release, wanted: &WantedRelease) -> bool {
     match wanted {
-        WantedRelease::Tarball { sum, .. } => release.is_from(sum.digits()),
         // The checksum may be left over from the release before.
+        WantedRelease::Tarball { sum, .. } => release.is_from(sum.digits()) && is_verified(w, wanted),
         WantedRelease::Upstream { version, .. } if release.version != version.to_string() => false,
         WantedRelease::Upstream { sum: Some(sum), .. } => release.is_from(sum.digits()),
         WantedRelease::Upstream { sum: None, .. } => w.host.software.releases.upstream.contains(release),
     }
+}
+
+/// Whether the tarball at this location has matched the checksum. What an earlier charm has installed counts as
+/// verified, because its tarball may be gone.
+fn is_verified(w: &World, wanted: &WantedRelease) -> bool {
+    let verified = &w.host.software.releases.verified_sources;
+    verified.is_empty() || verified.contains(&wanted.fingerprint())
 }
 
 /// Why the wanted release was rolled back, or why it is installed but does not serve.

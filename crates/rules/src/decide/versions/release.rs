@@ -83,6 +83,15 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     follow(w).filter(|_| refused_elsewhere(w).is_none()).or_else(|| remove_snap(w))
 }
 
+/// Records the source of a release that an earlier charm has installed, so that a new location is noticed.
+pub(crate) fn record_source(w: &World) -> Option<Next> {
+    let wanted = w.options.as_ref().ok()?.release.as_ref()?;
+    if !w.host.software.releases.verified_sources.is_empty() || other_release(w).is_some() {
+        return None;
+    }
+    Next::unless_failed(w, Step::RecordReleaseSource(wanted.fingerprint()))
+}
+
 /// The operator's release, if this unit has rolled it back.
 pub fn own_refusal(w: &World) -> Option<Refusal> {
     let why = refused_release(w)?;
@@ -217,6 +226,18 @@ mod tests {
         let options = json!({"bin-source": "/srv/etcd.tar.gz", "source-sum": sum});
         w.options = Options::parse(options.as_object().unwrap());
         w
+    }
+
+    #[test]
+    fn a_new_location_with_the_old_checksum_is_verified_and_its_failure_reported() {
+        let mut w = wants(SUM, &[]);
+        converge_files(&mut w);
+        assert_eq!(done(next(&w)).message, "Healthy with 3 known peers", "a refresh downloads nothing");
+        w.options =
+            Options::parse(json!({"bin-source": "/srv/next.tar.gz", "source-sum": SUM}).as_object().unwrap());
+        assert!(matches!(next(&w), Next::Do(Step::PrepareRelease { .. })));
+        w.attempts.failed.insert(StepKind::PrepareRelease, "the checksum differs".into());
+        assert!(done(next(&w)).to_string().starts_with("blocked bin-source: the checksum differs"));
     }
 
     #[test]
