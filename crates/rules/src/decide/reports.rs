@@ -5,6 +5,7 @@ pub mod cis;
 mod collector;
 pub mod diagnosis;
 pub(crate) mod housekeeping;
+mod ignored_options;
 pub mod last_status;
 pub(crate) mod link_faults;
 pub(crate) mod monitor;

@@ -215,12 +215,21 @@ reasons! {
         meaning: "etcd is healthy, but every time in the option's schedule is in the past, so the scheduled \
             task will never run.",
         remedy: "Set a recurring schedule, or reset the option.";
-    WindowIgnored { source: &'static str = "bin-source" }
-        Active: "upgrade_window has no effect with {source}: reset upgrade_window",
+    OptionIgnored { option: &'static str = "channel", source: &'static str = "bin-source" }
+        Active: "{option} has no effect with {source}: reset {option}",
+        short: "{option} has no effect",
+        next: "reset it",
         flags: EndsByHook,
-        meaning: "etcd is healthy, but is not patched automatically. `upgrade_window` applies only to a snap \
-            from the snap store.",
-        remedy: "Reset the option, and [install patch releases yourself](../how-to/upgrade-etcd.md).";
+        meaning: "`channel`, `upgrade_window`, `snapd_refresh`, `snap_proxy` and `snap_proxy_url` apply only to a \
+            snap from the snap store. They do not upgrade or patch this unit's etcd.",
+        remedy: "Reset the option, and [install new releases yourself](../how-to/upgrade-etcd.md).";
+    LogLevelIgnored
+        Active: "log-level in etcd_settings has no effect with debug=true: reset debug",
+        short: "debug=true overrides log-level",
+        next: "reset debug",
+        flags: EndsByHook,
+        meaning: "etcd logs at debug level, although `etcd_settings` specifies another level.",
+        remedy: "Reset `debug` when you no longer need it.";
     Untested { minor: Minor = "3.8" }
         Active: "this charm is not tested with etcd {minor}: refresh the charm",
         flags: EndsByHook,

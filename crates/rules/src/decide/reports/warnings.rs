@@ -2,7 +2,7 @@
 
 use etcd_charm_ports::etcd::{AlarmKind, NEWEST_TESTED, quota_bytes};
 
-use super::{checkup, monitor, monitoring};
+use super::{checkup, ignored_options, monitor, monitoring};
 use crate::decide::backups::notices;
 use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, storage};
@@ -56,7 +56,6 @@ const CHECKS: &[Check] = &[
     Check::Full(defragmentation::note),
     Check::Full(defragmentation::missing_nftables),
     Check::Full(spent_window),
-    Check::Full(ignored_window),
     Check::Full(storage::growth::note),
     Check::Machine(inherited::note),
     Check::FullList(unread_relations),
@@ -66,6 +65,7 @@ const CHECKS: &[Check] = &[
     Check::Machine(kept::note),
     Check::Full(plain_http),
     Check::Full(storage::stays_note),
+    Check::FullList(ignored_options::all),
 ];
 
 /// All warnings, the most urgent first.
@@ -140,15 +140,6 @@ fn spent_window(w: &World) -> Option<Warning> {
     Some(Warning::WindowSpent { option: option.to_owned() })
 }
 
-/// Rejecting this combination would block clusters that already have it.
-pub(super) fn ignored_window(w: &World) -> Option<Warning> {
-    let options = w.options.as_ref().ok().filter(|options| options.upgrade_window.is_some())?;
-    if options.release.is_some() {
-        return Some(Warning::WindowIgnored { source: "bin-source" });
-    }
-    w.host.installed_snap()?.is_from_file().then_some(Warning::WindowIgnored { source: "an attached snap" })
-}
-
 pub(super) fn untested_version(w: &World) -> Option<Warning> {
     let minor = w.own_status()?.version.minor_version();
     (minor > NEWEST_TESTED).then_some(Warning::Untested { minor })
@@ -208,25 +199,6 @@ pub(crate) fn certificates_need_a_look(host: &Host, now_s: u64) -> bool {
 mod tests {
     use super::*;
     use crate::decide::rig::worlds::{settled, three};
-    use crate::world::Reading;
-
-    #[test]
-    fn an_upgrade_window_gets_a_warning_only_where_it_has_no_effect() {
-        let with = |revision: &str, option: &str, value: &str| {
-            let mut w = settled(0, &three());
-            let Reading::Known(Some(snap)) = &mut w.host.software.snap else { panic!() };
-            snap.revision = revision.into();
-            let values = serde_json::json!({"upgrade_window": "Sat 02:00", option: value});
-            w.options = crate::options::Options::parse(values.as_object().unwrap());
-            all(&w)
-        };
-        assert_eq!(with("231", "channel", "3.5/stable"), []);
-        assert_eq!(
-            with("x1", "channel", "3.5/stable"),
-            [Warning::WindowIgnored { source: "an attached snap" }]
-        );
-        assert_eq!(with("231", "bin-source", "3.6.16"), [Warning::WindowIgnored { source: "bin-source" }]);
-    }
 
     #[test]
     fn near_the_quota_a_fragmented_file_is_defragmented_without_delaying_clients() {

@@ -6,9 +6,10 @@ use etcd_charm_ports::etcd::{self, AlarmKind, Channel, Member};
 
 use super::{Finding, Measured};
 use crate::decide::members::divergence;
-use crate::decide::reports::{link_faults, status, warnings};
+use crate::decide::reports::{ignored_options, link_faults, status, warnings};
 use crate::decide::wording;
 use crate::options::WantedRelease;
+use crate::reason::Warning;
 use crate::remedy::{Remedy, joined};
 use crate::world::World;
 use crate::world::comparison::{Divergence, Verdict};
@@ -27,7 +28,15 @@ pub(super) fn options(w: &World) -> Option<Finding> {
     if let Some(reason) = reason {
         return Some(Finding::new(reason.to_string()));
     }
-    Some(Finding::new(warnings::ignored_window(w)?.to_string()).config(w, "--reset upgrade_window"))
+    let ignored = ignored_options::all(w);
+    if ignored.is_empty() {
+        return None;
+    }
+    let names = ignored.iter().map(|warning| match warning {
+        Warning::OptionIgnored { option, .. } => *option,
+        _ => "debug",
+    });
+    Some(Finding::new(joined(&ignored, "; ")).config(w, &format!("--reset {}", joined(names, ","))))
 }
 
 pub(super) fn links(w: &World) -> Option<Finding> {
