@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
 use etcd_charm_backups::progress::Progress;
+use etcd_charm_backups::restore::clients::Clients;
 use etcd_charm_backups::snapshot;
 use etcd_charm_backups::snapshot::restoring::swap;
 use etcd_charm_ports::clock;
@@ -27,7 +28,7 @@ use etcd_charm_rules::state::restore::{Journal, Phase};
 use etcd_charm_rules::world::{Data, World};
 use serde::{Deserialize, Serialize};
 
-use self::attached::{Attached, KUBERNETES, Origin};
+use self::attached::{Attached, Origin};
 use self::preflight::{Preflight, Prepared};
 use self::stored::StoredState;
 use super::call::Call;
@@ -81,7 +82,8 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     }
     let target = place_for_old_data(&world, parameters).await?;
     let attached = Attached::unpack(origin, &world, false, tools).await?;
-    let Preflight { mut results, mut warnings, prepared } = preflight::run(&world, &attached, tools).await;
+    let Preflight { mut results, mut warnings, prepared, clients } =
+        preflight::run(&world, &attached, tools).await;
     let Prepared { plan, data, token, admitted, .. } = match prepared {
         Ok(prepared) => prepared,
         Err(refusal) => return Ok(Report::ended(results, Err(refusal))),
@@ -105,7 +107,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     };
     let exchanged = exchanged.await;
     results.extend(attached.results(&plan, admitted.as_deref()));
-    results.extend(afterwards(&world, &attached, saved.as_deref()));
+    results.extend(afterwards(&world, &attached, &clients, saved.as_deref()));
     // Otherwise the unit's status would count it as old data.
     drop(attached);
     if exchanged.is_err() {
@@ -125,11 +127,11 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
 }
 
 /// What the operator has lost, has still to do, and can do about it.
-fn afterwards(world: &World, attached: &Attached, saved: Option<&Path>) -> Results {
+fn afterwards(world: &World, attached: &Attached, clients: &Clients, saved: Option<&Path>) -> Results {
     let others: Vec<String> = world.peers.existing().map(|(unit, _)| unit.to_string()).collect();
     let rejoin =
         (!others.is_empty()).then(|| format!("wait for {} to rejoin the cluster; ", others.join(", ")));
-    let next = format!("{}if you use Kubernetes, {KUBERNETES}", rejoin.unwrap_or_default());
+    let next = format!("{}{}", rejoin.unwrap_or_default(), clients.after_restore());
     let has_log = super::backups::settings(&world.host).is_some_and(|it| it.log_window_s > 0)
         && manual_restore::status(world).is_none();
     let old_data = "attach the snap/db file from the old data as the snapshot resource, and run restore \

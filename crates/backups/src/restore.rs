@@ -2,6 +2,7 @@
 //! objects. [`rebuild`] makes a database of those, with the [`log_reader`]. Callers begin with [`request`].
 
 pub mod by_time;
+pub mod clients;
 pub mod log_reader;
 pub mod plan;
 pub mod rebuild;

@@ -21,9 +21,6 @@ use super::super::report::{Results, grouped};
 use super::stored::{Rebuilt, StoredState};
 use crate::observe;
 
-/// What Kubernetes needs after a restore; its API servers reload by themselves.
-pub(super) const KUBERNETES: &str = "start the controller managers and schedulers, and restart the kubelets";
-
 /// Where it comes from.
 pub(super) enum Origin<'a> {
     /// The `snapshot` resource.

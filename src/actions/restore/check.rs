@@ -2,6 +2,7 @@
 //! fails if the restore would: it builds the same data directory, and discards it.
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_backups::restore::clients::Clients;
 use etcd_charm_backups::snapshot::restoring::v3;
 use etcd_charm_ports::host;
 use etcd_charm_ports::juju::Tools;
@@ -10,7 +11,7 @@ use etcd_charm_rules::decide::disasters::restore_plan::{self, Fence, Plan, unfen
 use etcd_charm_rules::world::{Data, World};
 
 use super::super::report::Report;
-use super::attached::{Attached, KUBERNETES, Origin};
+use super::attached::{Attached, Origin};
 use super::preflight::{self, Preflight, Prepared};
 use super::{Parameters, place_for_old_data};
 
@@ -28,10 +29,11 @@ pub(super) async fn run(
     }
     tools.progress("unpacking and checking the snapshot").await;
     let attached = Attached::unpack(origin, world, true, tools).await?;
-    let Preflight { mut results, warnings, prepared } = preflight::run(world, &attached, tools).await;
+    let Preflight { mut results, warnings, prepared, clients } =
+        preflight::run(world, &attached, tools).await;
     let plan = Box::pin(async { rehearse(world, &attached, prepared?, parameters).await }).await;
     if let Ok(plan) = &plan {
-        results.insert("plan".to_owned(), steps(world, &attached, plan).join("\n"));
+        results.insert("plan".to_owned(), steps(world, &attached, plan, &clients).join("\n"));
         results.insert("next".to_owned(), command(world, &attached, parameters)?);
         results.extend(
             (world.host.disk.data == Data::Present).then(|| ("gives-up".to_owned(), attached.given_up())),
@@ -71,11 +73,11 @@ async fn rehearse(
 }
 
 /// What would happen, in order.
-fn steps(world: &World, attached: &Attached, plan: &Plan) -> Vec<String> {
+fn steps(world: &World, attached: &Attached, plan: &Plan, clients: &Clients) -> Vec<String> {
     let (unit, contents) = (&world.unit, &attached.contents);
     let others: Vec<String> = world.peers.existing().map(|(other, _)| other.to_string()).collect();
     let all = [
-        Some("if you use Kubernetes, first stop every kube-controller-manager and kube-scheduler".to_owned()),
+        Some(format!("first {}", clients.before_restore())),
         (!contents.alarms.is_empty()).then(|| "the alarms in the snapshot will be disarmed".to_owned()),
         contents
             .has_users
@@ -100,7 +102,7 @@ fn steps(world: &World, attached: &Attached, plan: &Plan) -> Vec<String> {
                 others.join(", ")
             )
         }),
-        Some(format!("finally, if you use Kubernetes, {KUBERNETES}")),
+        Some(format!("finally, {}", clients.after_restore())),
     ];
     all.into_iter().flatten().collect()
 }

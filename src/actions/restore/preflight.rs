@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Error, Result, ensure};
+use etcd_charm_backups::restore::clients::Clients;
 use etcd_charm_backups::snapshot::restoring::{large_values, v2, v3};
 use etcd_charm_ports::etcd::{self, quota_bytes};
 use etcd_charm_ports::host;
@@ -24,6 +25,7 @@ pub(super) struct Preflight {
     pub results: Results,
     pub warnings: Vec<String>,
     pub prepared: Result<Prepared>,
+    pub clients: Clients,
 }
 
 /// A data directory beside the running server's.
@@ -38,20 +40,21 @@ pub(super) struct Prepared {
 }
 
 pub(super) async fn run(world: &World, attached: &Attached, tools: &Tools) -> Preflight {
-    let (prepared, keys, too_large) = tokio::join!(
+    let (prepared, inventory, too_large) = tokio::join!(
         Box::pin(prepare(world, attached, tools)),
-        count_keys(attached),
+        inspect_keys(attached),
         check_value_sizes(world, attached)
     );
     let configured = quota_bytes(world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
     let mut results = describe(attached, prepared.as_ref().map_or(configured, |it| it.plan.quota));
     let mut warnings = attached.warnings(world);
     warnings.extend(too_large);
-    if let Some(keys) = keys {
-        if matches!(keys, Ok(0)) {
+    if let Some(inventory) = &inventory {
+        if matches!(inventory, Ok(Inventory { keys: 0, .. })) {
             warnings.push("the snapshot has no keys, so the cluster will be empty (a snapshot never contains keys of the v2 API)".to_owned());
         }
-        let keys = keys.map_or_else(|error| format!("unknown: {error}"), |count| count.to_string());
+        let keys =
+            inventory.as_ref().map_or_else(|error| format!("unknown: {error}"), |it| it.keys.to_string());
         results.insert("snapshot.keys".to_owned(), keys);
     }
     if !attached.content.ignored().is_empty() {
@@ -69,17 +72,29 @@ pub(super) async fn run(world: &World, attached: &Attached, tools: &Tools) -> Pr
             results.insert("affected-clients".to_owned(), affected_clients.join("\n"));
         }
     }
-    Preflight { results, warnings, prepared }
+    let inventory = inventory.and_then(Result::ok);
+    let clients = inventory.map(|inventory| inventory.clients).unwrap_or_default();
+    Preflight { results, warnings, prepared, clients }
+}
+
+/// What the keys of a database show.
+struct Inventory {
+    keys: u64,
+    clients: Clients,
 }
 
 /// `None` for a backup of the v2 store.
-async fn count_keys(attached: &Attached) -> Option<Result<u64>> {
+async fn inspect_keys(attached: &Attached) -> Option<Result<Inventory>> {
     if attached.v2_store().is_some() {
         return None;
     }
     let database = attached.database();
-    let counting = tokio::task::spawn_blocking(move || etcd::count_keys(&database));
-    Some(async { Ok(counting.await??) }.await)
+    let counting = tokio::task::spawn_blocking(move || {
+        let mut clients = Clients::default();
+        let keys = etcd::inspect_keys(&database, &mut |key, value| clients.add(key, value))?;
+        Ok(Inventory { keys, clients })
+    });
+    Some(async { counting.await? }.await)
 }
 
 async fn check_value_sizes(world: &World, attached: &Attached) -> Option<String> {

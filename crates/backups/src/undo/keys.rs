@@ -2,6 +2,6 @@
 
 pub mod counts;
 pub(super) mod json;
-pub(super) mod kubernetes;
+pub(crate) mod kubernetes;
 pub mod selection;
 pub(super) mod summary;

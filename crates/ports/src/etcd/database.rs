@@ -22,7 +22,7 @@ mod usage;
 mod writer;
 
 pub use accounts::{Accounts, accounts};
-pub use keys::{count_keys, each_batch, verify};
+pub use keys::{count_keys, each_batch, inspect_keys, verify};
 pub use order::ByteOrder;
 pub use pages::starts_like_database;
 pub use rebuild::{Rebuilt, Survey};

@@ -36,6 +36,8 @@ pub(super) struct Preview {
     /// Objects of Kubernetes come back, which its controllers may delete again.
     pub has_objects: bool,
     has_services: bool,
+    /// Keys of other clients than Kubernetes are put.
+    has_plain_keys: bool,
     /// A namespace or a definition was marked at the chosen revision already.
     was_too_late: bool,
     /// A namespace, a definition, a claim or a volume is marked, and stays so.
@@ -101,7 +103,10 @@ impl Preview {
                 self.repeated.add(&then.key);
             }
         }
-        let Some(object) = affected.roots.object(&then.key) else { return };
+        let Some(object) = affected.roots.object(&then.key) else {
+            self.has_plain_keys |= outcome.is_put();
+            return;
+        };
         let is_container = object.is_namespace() || object.is_definition();
         self.was_too_late |= is_container && outcome == KeyOutcome::Terminating;
         self.is_doomed |= object.is_protected() && outcome == KeyOutcome::Doomed;
@@ -310,6 +315,10 @@ impl Preview {
             (
                 self.has_services,
                 "Services will be restored. Afterwards, look for the events ClusterIPAlreadyAllocated and PortAlreadyAllocated.",
+            ),
+            (
+                self.has_plain_keys,
+                "Afterwards, restart clients that cache these keys without watching them, such as Vault.",
             ),
         ];
         notes.into_iter().filter(|(holds, _)| *holds).map(|(_, note)| note)

@@ -129,7 +129,7 @@ fn a_database_is_described_as_its_server_would() {
         let expected = Contents { version, revision, last_key_revision: revision, has_users: false, alarms };
         assert_eq!(describe(&database).unwrap(), expected);
         assert_eq!(count_keys(&database).unwrap(), keys);
-        assert_eq!(keys::count_in_shares(&database, 20_000).unwrap(), keys);
+        assert_eq!(keys::count_in_shares(&database, 20_000, &mut |_, _| {}).unwrap(), keys);
     });
 }
 

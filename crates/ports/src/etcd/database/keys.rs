@@ -94,21 +94,34 @@ pub fn each_batch(
 /// How many keys etcd would serve. That takes a set of all keys, which may not fit in memory: so their hashes
 /// are dealt out to nameless files beside the database, 17 bytes for each record, and each file is counted alone.
 pub fn count_keys(database: &Path) -> io::Result<u64> {
-    count_in_shares(database, SHARE)
+    inspect_keys(database, &mut |_, _| {})
 }
 
-pub(super) fn count_in_shares(database: &Path, share: u64) -> io::Result<u64> {
+/// Like [`count_keys`], and shows `see` the key and the value of every put in the database's history.
+pub fn inspect_keys(database: &Path, see: &mut dyn FnMut(&[u8], &[u8])) -> io::Result<u64> {
+    count_in_shares(database, SHARE, see)
+}
+
+pub(super) fn count_in_shares(
+    database: &Path,
+    share: u64,
+    see: &mut dyn FnMut(&[u8], &[u8]),
+) -> io::Result<u64> {
     let pages = Pages::open(database)?;
     let Some(top) = pages.bucket(RECORDS)? else { return Ok(0) };
     let create = |_| tempfile::tempfile_in(database.parent().unwrap_or(database)).map(BufWriter::new);
     let shares = pages.bytes()?.div_ceil(share).clamp(1, SHARES_MAX);
     let mut files = (0..shares).map(create).collect::<io::Result<Vec<_>>>()?;
     pages.walk(&top, &mut |record| {
-        let Some(key) = content(&record)?.key else { return Ok(()) };
+        let KeyValue { key: Some(key), value, .. } = content(&record)? else { return Ok(()) };
+        let is_deletion = Revision::read(record.key)?.is_deletion;
+        if !is_deletion {
+            see(&key, &value);
+        }
         let hash = sha256(key);
         let file = &mut files[usize::from(u16::from_le_bytes([hash[30], hash[31]])) % shares as usize];
         file.write_all(&hash[..16])?;
-        file.write_all(&[u8::from(Revision::read(record.key)?.is_deletion)])
+        file.write_all(&[u8::from(is_deletion)])
     })?;
     let mut count = 0;
     for file in files {
