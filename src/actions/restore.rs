@@ -8,6 +8,7 @@ mod attached;
 mod check;
 mod preflight;
 pub(super) mod stored;
+mod subject;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -33,7 +34,7 @@ use self::preflight::{Preflight, Prepared};
 use self::stored::StoredState;
 use super::call::Call;
 use super::cluster::own_client;
-use super::report::{HOME, Report, Results, grouped, target};
+use super::report::{HOME, Report, Results, expanded, grouped, target};
 use crate::servers::ClusterLock;
 use crate::{act, observe};
 
@@ -63,8 +64,43 @@ impl Default for Parameters {
     }
 }
 
+impl Parameters {
+    /// An operator who gives a file as `target` expects that file to be restored. It may be on another machine.
+    async fn check_target(&self, world: &World) -> Result<()> {
+        const SNAPSHOT_EXTENSIONS: [&str; 8] = ["gz", "tgz", "tar", "zip", "db", "snap", "zst", "age"];
+        let path = PathBuf::from(expanded(&self.target));
+        let extension = path.extension().unwrap_or_default();
+        let is_named_like_snapshot =
+            SNAPSHOT_EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known));
+        if path.is_dir() || !(path.exists() || is_named_like_snapshot) {
+            return Ok(());
+        }
+        let instead = subject::backups_in_store(&world.host).await.map(|advice| format!("; {advice}"));
+        bail!(
+            "nothing was changed: target names a file, but it is the directory in which skip-backup=false saves the \
+             current data; to restore a file, run juju attach-resource {} snapshot=FILE.gz, then run restore without \
+             target{}",
+            world.unit.application(),
+            instead.unwrap_or_default()
+        )
+    }
+
+    /// The warnings about parameters that have no effect.
+    fn ignored(&self) -> Result<Vec<String>> {
+        let mut warnings = Vec::new();
+        if self.skip_backup && self.target != HOME {
+            warnings.push("target has no effect without skip-backup=false".to_owned());
+        }
+        if self.skip_hash_check && self.stored_state.is_given()? {
+            warnings.push("skip-hash-check has no effect on a backup from the store".to_owned());
+        }
+        Ok(warnings)
+    }
+}
+
 pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -> Result<Report> {
     let tools = call.tools;
+    parameters.check_target(&world).await?;
     if parameters.check {
         let origin = Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?;
         return check::run(&world, origin, parameters, tools).await;
@@ -82,12 +118,13 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     }
     let target = place_for_old_data(&world, parameters).await?;
     let attached = Attached::unpack(origin, &world, false, tools).await?;
-    let Preflight { mut results, mut warnings, prepared, clients } =
+    let Preflight { mut results, mut warnings, prepared, clients, summary } =
         preflight::run(&world, &attached, tools).await;
     let Prepared { plan, data, token, admitted, .. } = match prepared {
         Ok(prepared) => prepared,
         Err(refusal) => return Ok(Report::ended(results, Err(refusal))),
     };
+    warnings.extend(parameters.ignored()?);
     let bytes = attached.content.bytes();
     let saved = match target {
         Some(target) => Some(save_old_data(&world, &target, tools).await?),
@@ -117,6 +154,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     warnings.extend(exchanged?);
     drop_restart_lock(&world).await;
     tell_others(call).await?;
+    results.insert("summary".to_owned(), format!("Restored {summary}"));
     let optional = [
         ("restore.old-data", (!journal.from_nothing).then(|| journal.kept.display().to_string())),
         ("restore.backup", saved.map(|saved| saved.display().to_string())),

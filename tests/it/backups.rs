@@ -60,6 +60,7 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
         refused(&[])
             .contains(&format!("has no keys: choose another application's backups with source= ({source})"))
     );
+    the_lost_application_is_named_although_clients_have_written(&model, &source);
     let from = format!("source={source}");
     assert!(refused(&[&from]).contains(&format!("the key for {}", recipient.trim())));
     let secret =
@@ -91,6 +92,22 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
         text(&model.run_action("etcd/0", &["health"])["backups"]["state"]).contains("there are no backups")
     );
     model.assert_no_hook_failed();
+}
+
+fn the_lost_application_is_named_although_clients_have_written(model: &Model, source: &str) {
+    let revision = put(model, "/registry/namespaces/default 1");
+    let checked = model.run_action("etcd/0", &["restore", "revision=latest", "check=true"]);
+    assert!(text(&checked["warning"]).contains(&format!("source={source}")), "{checked}");
+    assert!(text(&checked["summary"]).contains(&format!(" at revision {revision}, as of ")), "{checked}");
+    for (parameter, cause) in [
+        ("time=1h ago", "there is no backup from or before"),
+        ("check=false", "no snapshot is attached"),
+        ("target=/etc/passwd", "target names a file"),
+        ("target=./elsewhere.tar.gz", "target names a file"),
+    ] {
+        let refusal = model.failing_action("etcd/0", &["restore", parameter]);
+        assert!(refusal.contains(cause) && refusal.contains(source), "{refusal}");
+    }
 }
 
 /// What is known of a model that is gone.

@@ -19,6 +19,9 @@ use etcd_charm_rules::world::{Data, World};
 use super::super::alarms::in_words;
 use super::super::report::{Results, grouped};
 use super::stored::{Rebuilt, StoredState};
+use super::subject::{Subject, backups_in_store};
+use crate::actions::backups;
+use crate::actions::snapshot::target::telling;
 use crate::observe;
 
 /// Where it comes from.
@@ -41,7 +44,7 @@ impl<'a> Origin<'a> {
         if stored_state.is_given()? {
             return Ok(Origin::Store(stored_state));
         }
-        Ok(Origin::File { path: resource(world.unit.application(), tools).await?, may_lack_digest })
+        Ok(Origin::File { path: resource(world, tools).await?, may_lack_digest })
     }
 }
 
@@ -92,7 +95,8 @@ impl Attached {
                 let free = disk::free(&home).context("cannot read the free disk space")?;
                 let limit = free.bytes.saturating_sub(SPARE_BYTES) / 2;
                 let extracting = move || archive::extract(&path, &home, limit, may_lack_digest);
-                (tokio::task::spawn_blocking(extracting).await??, None)
+                let extracting = tokio::task::spawn_blocking(extracting);
+                (telling(extracting, "unpacking the attached snapshot", tools).await??, None)
             }
             Origin::Store(stored_state) => {
                 let rebuilt = Box::pin(stored_state.rebuild(world, &home, is_check, tools))
@@ -101,7 +105,14 @@ impl Attached {
                 let (bytes, format) =
                     (home.join(archive::DATABASE).metadata()?.len(), "backup in the store".to_owned());
                 let warning = rebuilt.warning.clone();
-                let database = Database { bytes, is_proved: true, format, warning, ignored: Vec::new() };
+                let database = Database {
+                    bytes,
+                    is_proved: true,
+                    format,
+                    warning,
+                    ignored: Vec::new(),
+                    saved_s: rebuilt.subject.at_s,
+                };
                 (Content::Database(database), Some(rebuilt))
             }
         };
@@ -113,7 +124,20 @@ impl Attached {
                 described.context("the file is damaged or is not an etcd snapshot; attach another one")?;
             attached.users_warning = attached.compare_users(world).await?;
         }
+        if attached.rebuilt.is_none() {
+            tools.progress(&attached.subject().announcement(is_check)).await;
+        }
         Ok(attached)
+    }
+
+    pub fn subject(&self) -> Subject {
+        match (&self.rebuilt, &self.content) {
+            (Some(rebuilt), _) => rebuilt.subject.clone(),
+            (None, Content::Database(database)) => {
+                Subject { source: None, revision: Some(self.contents.revision), at_s: database.saved_s }
+            }
+            (None, Content::V2Store { .. }) => Subject { source: None, revision: None, at_s: None },
+        }
     }
 
     async fn compare_users(&self, world: &World) -> Result<Option<String>> {
@@ -197,7 +221,9 @@ impl Attached {
         let users = "the snapshot has authentication enabled: users that you created will keep their passwords and roles, and the charm's own users will follow this application's client_access and client_prefixes";
         let keys = "the backup was encrypted, so this application's backups will be encrypted to the same \
             key: to change that, set backup_recipients to other keys, or set backup_recipients=none";
+        let store = "the data comes from the attached file, not from the backup store: for the newest backup, specify revision=latest";
         let all = [
+            (self.rebuilt.is_none() && backups::settings(&world.host).is_some(), store),
             (self.v2_store().is_some(), v2),
             (self.contents.has_users, users),
             (!self.recipients().is_empty(), keys),
@@ -225,35 +251,42 @@ impl Attached {
     }
 }
 
-async fn resource(application: &str, tools: &Tools) -> Result<PathBuf> {
+async fn resource(world: &World, tools: &Tools) -> Result<PathBuf> {
     let fetched = tools.resource("snapshot").await;
-    fetched
-        .context("cannot fetch the snapshot resource; fix the cause, then run restore again")?
-        .with_context(|| {
-            format!(
-                "no snapshot is attached, or the file is empty: run juju attach-resource {application} \
-                 snapshot=FILE.gz, then run restore again"
-            )
-        })
+    if let Some(path) =
+        fetched.context("cannot fetch the snapshot resource; fix the cause, then run restore again")?
+    {
+        return Ok(path);
+    }
+    let instead = backups_in_store(&world.host).await.map(|advice| format!("; {advice}"));
+    bail!(
+        "no snapshot is attached, or the file is empty: run juju attach-resource {} snapshot=FILE.gz, then run \
+         restore again{}",
+        world.unit.application(),
+        instead.unwrap_or_default()
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::juju::FakeTools;
+    use etcd_charm_rules::decide::rig::worlds::ready;
 
     use super::*;
 
     #[tokio::test]
     async fn the_suggested_command_names_this_application() {
         let fake = FakeTools::new().tool("resource-get", "echo 'ERROR data not uploaded yet' >&2; exit 1");
-        let error = resource("backup", &fake.tools()).await.unwrap_err().to_string();
+        let mut world = ready(0);
+        world.unit = "backup/0".parse().unwrap();
+        let error = resource(&world, &fake.tools()).await.unwrap_err().to_string();
         assert!(error.contains("juju attach-resource backup snapshot="), "{error}");
     }
 
     #[tokio::test]
     async fn a_failed_download_is_not_taken_for_a_missing_snapshot() {
         let fake = FakeTools::new().tool("resource-get", "echo 'ERROR unexpected EOF' >&2; exit 1");
-        let error = format!("{:#}", resource("etcd", &fake.tools()).await.unwrap_err());
+        let error = format!("{:#}", resource(&ready(0), &fake.tools()).await.unwrap_err());
         assert!(error.contains("unexpected EOF") && !error.contains("no snapshot is attached"), "{error}");
     }
 }

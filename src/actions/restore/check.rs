@@ -27,12 +27,13 @@ pub(super) async fn run(
     if let (Origin::Store(_), Some(why)) = (&origin, restore_plan::why_not_here(world)) {
         bail!(why);
     }
-    tools.progress("unpacking and checking the snapshot").await;
     let attached = Attached::unpack(origin, world, true, tools).await?;
-    let Preflight { mut results, warnings, prepared, clients } =
+    let Preflight { mut results, mut warnings, prepared, clients, summary } =
         preflight::run(world, &attached, tools).await;
     let plan = Box::pin(async { rehearse(world, &attached, prepared?, parameters).await }).await;
     if let Ok(plan) = &plan {
+        warnings.extend(parameters.ignored()?);
+        results.insert("summary".to_owned(), format!("Would restore {summary}"));
         results.insert("plan".to_owned(), steps(world, &attached, plan, &clients).join("\n"));
         results.insert("next".to_owned(), command(world, &attached, parameters)?);
         results.extend(

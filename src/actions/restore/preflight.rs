@@ -9,6 +9,7 @@ use etcd_charm_ports::etcd::{self, quota_bytes};
 use etcd_charm_ports::host;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::lists::abridged;
+use etcd_charm_ports::plural::counted;
 use etcd_charm_ports::retry::time_to_copy;
 use etcd_charm_rules::decide::access::users;
 use etcd_charm_rules::decide::disasters::restore_impact::affected_clients;
@@ -26,6 +27,8 @@ pub(super) struct Preflight {
     pub warnings: Vec<String>,
     pub prepared: Result<Prepared>,
     pub clients: Clients,
+    /// What is restored, in words: the number of keys, their source, revision and age.
+    pub summary: String,
 }
 
 /// A data directory beside the running server's.
@@ -73,8 +76,10 @@ pub(super) async fn run(world: &World, attached: &Attached, tools: &Tools) -> Pr
         }
     }
     let inventory = inventory.and_then(Result::ok);
+    let keys = inventory.as_ref().map_or("the keys".to_owned(), |it| counted(it.keys, "key", "keys"));
+    let summary = format!("{keys} from {}", attached.subject());
     let clients = inventory.map(|inventory| inventory.clients).unwrap_or_default();
-    Preflight { results, warnings, prepared, clients }
+    Preflight { results, warnings, prepared, clients, summary }
 }
 
 /// What the keys of a database show.

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_backups::catalog::Source;
 use etcd_charm_backups::catalog::history::{self, History};
 use etcd_charm_backups::catalog::listing::{self, Depth};
@@ -14,8 +14,9 @@ use etcd_charm_backups::member;
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::plan::Plan;
 use etcd_charm_backups::restore::rebuild::Rebuild;
+use etcd_charm_backups::restore::refusal::Unavailable;
 use etcd_charm_backups::restore::request::{self, Whose};
-use etcd_charm_backups::restore::target::{LATEST, Living, Target, Until, backup_id};
+use etcd_charm_backups::restore::target::{Choice, LATEST, Living, Target, Until, backup_id};
 use etcd_charm_backups::time::Timestamp;
 use etcd_charm_backups::undo::keys::counts::Tally;
 use etcd_charm_backups::undo::keys::selection::Selection;
@@ -26,6 +27,7 @@ use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::subject::Subject;
 use crate::actions::backups::Opened;
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
@@ -50,6 +52,7 @@ impl Default for StoredState {
 
 /// What the action reports and needs to know about a rebuilt snapshot.
 pub(crate) struct Rebuilt {
+    pub subject: Subject,
     /// Result keys and their values.
     pub facts: Vec<(&'static str, String)>,
     /// The parameters that restore exactly this state, also later; each after a blank.
@@ -162,6 +165,27 @@ impl StoredState {
         Ok((source, living))
     }
 
+    /// Chooses the objects to rebuild from. If `source` lacks the state, the error names the sources that may have it.
+    async fn plan(
+        &self,
+        opened: &Opened<'_>,
+        rebuild: &Rebuild<'_>,
+        source: &Source,
+        living: Option<Living>,
+    ) -> Result<Choice> {
+        let whose = self.whose(opened);
+        let target = self.target()?;
+        request::suggest_other_sources(&opened.store, whose, source).await?;
+        let choice = request::plan(rebuild.reader(), source, target, living).await;
+        if let Err(error) = &choice
+            && error.is::<Unavailable>()
+            && let Some(advice) = request::earlier_sources(&opened.store, whose, target, source).await
+        {
+            bail!("{error:#}; {advice}");
+        }
+        choice
+    }
+
     /// Rebuilds a database with only the selected keys in the scratch directory.
     pub async fn rebuild_keys(
         &self,
@@ -178,19 +202,18 @@ impl StoredState {
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
         let target = self.target()?;
         let (source, living) = self.source(&opened, world, target.depth()).await?;
-        request::suggest_other_sources(&opened.store, self.whose(&opened), &source).await?;
-        let choice = request::plan(rebuild.reader(), &source, target, living).await?;
+        let choice = self.plan(&opened, &rebuild, &source, living).await?;
         rebuild.write(&choice.plan, choice.plan.revision, selection).await?;
         Ok(Provenance { source, living, warning: choice.warning(Front::Charm), plan: choice.plan })
     }
 
-    /// Rebuilds the state asked for as a snapshot in the scratch directory. With `counts`, it also reads the later log,
+    /// Rebuilds the state asked for as a snapshot in the scratch directory. A check also reads the later log,
     /// to count the changes that a restore would give up.
     pub async fn rebuild(
         &self,
         world: &World,
         scratch_dir: &Path,
-        counts: bool,
+        is_check: bool,
         tools: &Tools,
     ) -> Result<Rebuilt> {
         let opened = Opened::of(&world.host)?;
@@ -201,14 +224,25 @@ impl StoredState {
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
         let target = self.target()?;
         let (source, living) = telling(self.source(&opened, world, target.depth()), progress, tools).await?;
-        request::suggest_other_sources(&opened.store, self.whose(&opened), &source).await?;
-        let choice = request::plan(rebuild.reader(), &source, target, living).await?;
-        let warning = choice.warning(Front::Charm);
+        let choice = self.plan(&opened, &rebuild, &source, living).await?;
+        let earlier = request::earlier_sources(&opened.store, self.whose(&opened), target, &source).await;
+        let warning = earlier
+            .into_iter()
+            .chain(choice.warning(Front::Charm))
+            .reduce(|all, next| format!("{all}; {next}"));
         let plan = choice.plan;
+        // A segment covers only a few seconds, so its end dates the revision well enough.
+        let at = plan.segments.last().map_or(plan.full.id.at, |segment| segment.last.at);
+        let subject = Subject {
+            source: Some(plan.source.clone()),
+            revision: Some(plan.revision),
+            at_s: Some(at.as_secs()),
+        };
+        tools.progress(&subject.announcement(is_check)).await;
         let reached = telling(rebuild.snapshot(&plan), progress, tools).await?;
         let given_up = match living {
             Some(living) => {
-                telling(given_up(&rebuild, &source, &plan, living, counts), progress, tools).await
+                telling(given_up(&rebuild, &source, &plan, living, is_check), progress, tools).await
             }
             None => None,
         };
@@ -225,7 +259,16 @@ impl StoredState {
         let pinned = target.pinned(&source, &plan).in_words(Front::Charm);
         let parameters = pinned + &StoredState::words(&self.source, &self.identity);
         let highest_revision = source.highest_revision();
-        Ok(Rebuilt { facts, parameters, warning, given_up, recipients, next_users, highest_revision })
+        Ok(Rebuilt {
+            subject,
+            facts,
+            parameters,
+            warning,
+            given_up,
+            recipients,
+            next_users,
+            highest_revision,
+        })
     }
 }
 
@@ -246,9 +289,12 @@ async fn given_up(
     let is_ancestor = |history: &History<'_>| history.has(plan.timeline, plan.revision);
     let mut source = source.clone();
     history::newest(&source).filter(is_ancestor).filter(|_| plan.timeline.cluster == living.cluster)?;
-    let later = counted((living.revision - plan.revision).max(0), "revision", "revisions");
+    if living.revision <= plan.revision {
+        return Some(format!("nothing, unless clients write after revision {}", plan.revision));
+    }
+    let later = counted(living.revision - plan.revision, "revision", "revisions");
     let revisions = format!("at least {later} after revision {}", plan.revision);
-    if !is_counted || living.revision <= plan.revision {
+    if !is_counted {
         return Some(revisions);
     }
     let mut places = Tally::default();

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use etcd_charm_ports::etcd::{self, UsersVersion};
+use etcd_charm_ports::lists::abridged;
 
 use super::by_time::{self, Read};
 use super::log_reader::Reader;
@@ -119,6 +120,46 @@ pub async fn suggest_other_sources(store: &Store, whose: Whose<'_>, source: &Sou
     others.retain(|name| name != own);
     ensure!(others.is_empty(), BadRequest::OnlyOtherSources(others));
     Ok(())
+}
+
+/// Advice that names the other applications whose full backups all precede this application's. After a lost model,
+/// the operator probably means one of those, even if clients have already written to the new cluster.
+pub async fn earlier_sources(
+    store: &Store,
+    whose: Whose<'_>,
+    target: Target,
+    source: &Source,
+) -> Option<String> {
+    if !matches!(whose, Whose::Own(_)) || target.backup.is_some() {
+        return None;
+    }
+    let first = source.fulls().map(|full| full.id.at).min()?;
+    // The credentials may allow only this application's folder.
+    let names = listing::sources(store).await.ok()?;
+    let mut earlier = Vec::new();
+    for name in names.iter().filter(|name| **name != source.name) {
+        if last_backup(store, name).await.is_ok_and(|last| last.is_some_and(|last| last.at < first)) {
+            earlier.push(format!("source={name}"));
+        }
+    }
+    if earlier.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "this application's backups begin at {first}; to restore those of an earlier application, add one of: {}",
+        abridged(&earlier)
+    ))
+}
+
+/// The id of a source's last full backup, found without listing its change log.
+pub async fn last_backup(store: &Store, name: &str) -> Result<Option<Point>> {
+    for mut timeline in store.outline(name).await?.timelines.into_iter().rev() {
+        store.list_fulls(name, &mut timeline).await?;
+        if let Some(full) = timeline.fulls.iter().rfind(|full| full.is_whole()) {
+            return Ok(Some(full.id));
+        }
+    }
+    Ok(None)
 }
 
 /// Fails if the database in the scratch directory has no keys, and the operator may have meant another source. After a

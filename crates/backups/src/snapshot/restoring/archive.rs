@@ -36,6 +36,8 @@ pub struct Database {
     pub warning: Option<String>,
     /// See [`Content::ignored`].
     pub ignored: Vec<String>,
+    /// When the data was saved, if that is known (Unix time, in seconds).
+    pub saved_s: Option<u64>,
 }
 
 /// What was taken.
@@ -147,7 +149,14 @@ fn judge(
         Digest::Differs | Digest::Missing => Some(judge_unproved(candidate, directory, may_lack_digest)?),
     };
     let format = place.format(if directory.is_some() { "data directory" } else { "database" });
-    Ok(Database { bytes: *bytes, is_proved: *digest == Digest::Matches, format, warning, ignored })
+    Ok(Database {
+        bytes: *bytes,
+        is_proved: *digest == Digest::Matches,
+        format,
+        warning,
+        ignored,
+        saved_s: place.modified_s,
+    })
 }
 
 /// Checks the structure of a database whose digest is missing or wrong, and returns the warning.

@@ -22,6 +22,8 @@ pub(super) struct Place {
     pub name: String,
     /// What it is wrapped in, from the outside inwards.
     pub wrappings: Vec<Wrapping>,
+    /// When it was last modified, if a tar archive says so (Unix time, in seconds).
+    pub modified_s: Option<u64>,
 }
 
 /// A format that contains other files.
@@ -37,7 +39,7 @@ impl Place {
     pub fn inside(&self, wrapping: Wrapping, entry: &str) -> Place {
         let slash = if self.name.is_empty() || entry.is_empty() { "" } else { "/" };
         let wrappings = [&self.wrappings[..], &[wrapping]].concat();
-        Place { name: format!("{}{slash}{entry}", self.name), wrappings }
+        Place { name: format!("{}{slash}{entry}", self.name), wrappings, modified_s: self.modified_s }
     }
 
     /// `database in a tar.gz in a zip archive`

@@ -109,7 +109,8 @@ impl Search<'_> {
         archive.set_ignore_zeros(true);
         for entry in archive.entries().map_err(unreadable)? {
             let mut entry = entry.map_err(unreadable)?;
-            let place = self.enter(place, Wrapping::Tar, &entry.path_bytes())?;
+            let mut place = self.enter(place, Wrapping::Tar, &entry.path_bytes())?;
+            place.modified_s = entry.header().mtime().ok().filter(|at_s| *at_s > 0);
             let kind = entry.header().entry_type();
             let size = entry.size();
             let stored =
