@@ -83,7 +83,9 @@ restore:
     target:
       type: string
       default: /home/ubuntu
-      description: The directory on the unit for the snapshot that is saved if `skip-backup=false`.
+      description: |
+        The directory on the unit for the snapshot that is saved if `skip-backup=false`. It does not select what is
+        restored, so a file is refused.
     skip-backup:
       type: boolean
       default: true
@@ -259,6 +261,9 @@ cis-benchmark:
 create-backup:
   description: |
     Take a full backup of this unit's member now, write it to the backup store, and verify it by reading it back.
+
+    If a lower `backup_keep`, `backup_retention` or `backup_log_window` has not taken effect yet, the action applies it
+    now. It deletes the expired backups first, so that a full store has space for the new one.
   params:
     accept-loss:
       type: boolean

@@ -8,10 +8,11 @@ options:
       existing members. `auto` never changes an installed version.
 
       Upgrade by one minor version at a time, for example from 3.4 to 3.5 and then to 3.6. The units upgrade one after
-      another. To return to an earlier minor version, run the `downgrade` action first. Within a minor version you can
-      switch channels freely; the units restart only if the new channel has a different snap revision.
+      another. To return to an earlier minor version, run the `downgrade` action first; a completed upgrade from 3.4
+      cannot be undone. Within a minor version you can switch channels freely; the units restart only if the new channel
+      has a different snap revision.
 
-      If the snap store has no version that upstream still supports, use `bin-source` instead.
+      If the snap store has no version that upstream still supports, use `bin-source`, which overrides this option.
   upgrade_window:
     type: string
     default: ""
@@ -99,7 +100,8 @@ options:
     description: |
       The certificate authority (CA) that signs the server certificates, called the server CA. With `relation`, it is
       the certificate provider related to the `certificates` endpoint. With `internal`, this application runs its own
-      CA, which needs no relation and survives the loss of any unit.
+      CA, which needs no relation and survives the loss of any unit. Changing or resetting this option replaces the
+      server CA, and every client must then load the new one.
 
       With `client_authority=relation`, the server CA also signs the shared client certificate and the certificates of
       applications related to the `db` and `prometheus` endpoints.
@@ -112,8 +114,9 @@ options:
       certificates, the charm waits this long again before the members stop trusting the old CA. Allow enough time to
       restart all Kubernetes API servers.
 
-      The value is a duration of up to 30 days, such as `90s`, `10m` or `2h`; `0` means no wait. The charm stops waiting
-      if the old CA is about to expire. It also stops the first wait if an old certificate is about to expire.
+      The value is a duration of up to 30 days, such as `90s`, `10m` (minutes) or `2h`; `0` means no wait. The charm
+      stops waiting if the old CA is about to expire. It also stops the first wait if an old certificate is about to
+      expire. A lower value applies to a running rotation too, and a wait that has ended cannot be resumed.
 
       `0` also ends the grace period that credentials from `package-client-credentials` get when a certificate provider
       renews its CA.
@@ -135,7 +138,7 @@ options:
       What clients are allowed to do. With `full`, every client has full access. With `by_role`, the charm enables etcd
       authentication and creates a user for each relation, and for each person named in the `package-client-credentials`
       action. Use `client_prefixes` to restrict these users to key prefixes. The `etcd-client` endpoint requires
-      `by_role`.
+      `by_role`. Resetting this option immediately lets every client read and write all keys.
 
       With `by_role`, clients that use etcd's JSON gateway or plain HTTP must log in with a password (see
       `password-login` in the `package-client-credentials` action). Without a password login, Patroni stops working and
@@ -153,7 +156,7 @@ options:
 
       Unlisted people, and unlisted applications on `db` or `proxy`, get the `root` role, which Kubernetes needs. As a
       name, `*` means all unlisted clients; as a prefix, it means all keys. For example, `*=/sandbox/,k8s=*` restricts
-      every client except k8s to /sandbox/.
+      every client except k8s to /sandbox/. Resetting this option immediately lifts these restrictions.
   quota_backend_bytes:
     type: int
     default: 0
@@ -177,7 +180,8 @@ options:
     default: ""
     description: |
       How much history automatic compaction keeps. In `periodic` mode, this is a duration such as `30m`, `1h30m` or
-      `7d`, or a plain number of hours. In `revision` mode, it is a number of revisions, such as `10000`.
+      `7d`, or a plain number of hours. In `revision` mode, it is a number of revisions, such as `10000`. `1m` means one
+      minute. etcd discards older history permanently, and clients that watch from it must reload.
   defrag_window:
     type: string
     default: ""
@@ -256,7 +260,8 @@ options:
       second disk. With a second disk, each unit keeps its own separate backups.
 
       Configure only one backup store: this option, the `s3-credentials` endpoint, or the `azure-storage-credentials`
-      endpoint. Without a backup store, no backups are taken.
+      endpoint. Without a backup store, no backups are taken. If you remove the store, its backups stay and the status
+      warns for a day, but the time without a store may never be restorable.
   backup_schedule:
     type: string
     default: "0/6:00"
@@ -264,13 +269,17 @@ options:
       The schedule for full backups, as a cron expression or a systemd calendar expression in UTC, such as `hourly` or
       `Mon..Fri 02:00`. The default is every six hours. A full backup is also taken immediately if none exists, or if
       there is a gap in the change log (the record of every write since a full backup).
+
+      Every backup counts towards `backup_keep`, so a more frequent schedule deletes older backups sooner, without the
+      delay of a lower `backup_keep`. `backup_log_window` and `backup_retention` still keep theirs.
   backup_keep:
     type: int
     default: 28
     description: |
       How many of the newest full backups to keep, from 1 to 5000. The charm also keeps the full backups that
       `backup_log_window` requires. In addition, it keeps the last backup that passed a restore drill (a test restore),
-      unless that backup is unencrypted and new backups are encrypted. A lower value deletes backups immediately.
+      unless that backup is unencrypted and new backups are encrypted. A lower value takes effect after a day, or when
+      you run `create-backup`.
   backup_retention:
     type: string
     default: ""
@@ -279,7 +288,7 @@ options:
       `hourly`, `daily`, `weekly`, `monthly` and `yearly`, each with a count of up to 1000. For example, `daily=14`
       keeps the first backup from each of the last 14 days (UTC) that have backups. If an event such as a restore or a
       change of encryption keys occurred on one of those days, the first backup after the event is kept as well. The
-      other tiers work in the same way. Lower counts delete backups immediately.
+      other tiers work in the same way. Lower counts take effect after a day, or when you run `create-backup`.
 
       These older backups have no change log. Changing `backup_recipients` does not encrypt or re-encrypt them. If
       empty, no additional backups are kept.
@@ -287,19 +296,23 @@ options:
     type: string
     default: 7d
     description: |
-      How long the change log is kept, up to 60 days. Every write to etcd reaches the change log in the backup store
-      within 10 seconds, so that you can restore any revision within this window. `0` disables the change log, and only
-      full backups are taken. A shorter window deletes the older log immediately.
+      How long the change log is kept, up to 60 days, such as `30d` or `36h`; `1m` means one minute. Every write to etcd
+      reaches the change log in the backup store within 10 seconds, so that you can restore any revision within this
+      window. A shorter window takes effect after a day, or when you run `create-backup`.
+
+      `0` disables the change log, and only full backups are taken. The existing log is kept for a day, but recording
+      stops immediately, which may leave a permanent gap.
   backup_recipients:
     type: string
     default: ""
     description: |
       Up to 20 age public keys (`age1…`), separated by commas or spaces. New backups and the change log are encrypted to
       each of these keys. Keep a matching private key outside the model, because nothing can be restored without one.
-      SSH keys are not accepted.
+      Backups are never re-encrypted, so a wrong key makes those taken meanwhile unreadable. SSH keys are not accepted.
 
-      `none` disables encryption. If empty, backups are not encrypted, with one exception: after a restore from an
-      encrypted backup, the charm keeps encrypting to the key that you restored with.
+      `none` ends encryption immediately. If this option was never set, backups are not encrypted. If you empty it, the
+      charm warns and keeps the last keys, until a day after `backup_identity` is empty too. After a restore from an
+      encrypted backup, an empty option means the key that you restored with.
   backup_identity:
     type: string
     default: ""
