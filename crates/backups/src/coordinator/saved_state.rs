@@ -148,6 +148,9 @@ impl SavedState {
                 ..KnownStore::default()
             };
         }
+        // While the change log was off, a full backup alone confirmed that the store was up to date.
+        let resumes_log =
+            settings.has_log() && self.store.retention.is_some_and(|last| last.log_window_s == 0);
         self.follow_retention(settings.retention());
         self.store.read_back_due = self.store.read_back_due.min(self.next_read_back(settings));
         let cluster = Some((settings.cluster, settings.era));
@@ -157,7 +160,7 @@ impl SavedState {
             self.lag = Lag::default();
             self.reversion = None;
         }
-        if has_booted || is_other {
+        if has_booted || is_other || resumes_log {
             self.lag.doubt(self.now());
         }
         for own in &mut self.own_timelines {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use etcd_charm_rules::options::Tiers;
 
 use super::faults::Fault::{self, *};
+use super::faults::Slip::NoLog;
 use super::faults::{busy, idle};
 use super::run::{self, Mode};
 use super::scenario::{Deployment, ONE_UNIT, Scenario, THREE_UNITS};
@@ -195,4 +196,9 @@ fn a_reverted_cluster_is_reported_for_a_day_with_a_restore_that_returns_the_lost
             }
         }
     }
+}
+
+#[test]
+fn a_change_log_that_is_enabled_again_is_not_healthy_before_it_has_caught_up() {
+    assert_true(THREE_UNITS, &[busy(20), Slip(NoLog), busy(60), Calm]);
 }
