@@ -149,8 +149,8 @@ impl Cluster {
         };
         match lock.try_take(&self.client, unit, |name| unit.has_sibling(name)).await {
             Ok(Taken::Held(lock)) => Ok(Some(lock)),
-            Ok(Taken::Elsewhere(Holder { by, key })) => {
-                bail!("{by} is {work} (lock {key}); retry once it has finished")
+            Ok(Taken::Elsewhere(Holder { by })) => {
+                bail!("{by} is {work} (lock {}); retry once it has finished", lock.name())
             }
             // A full database grants no lease, and that is what maintenance fixes. Without the lock two runs
             // could overlap. That costs time but no data: the cluster already rejects writes, etcd refuses to

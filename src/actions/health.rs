@@ -169,15 +169,17 @@ fn why_unhealthy(look: &Local) -> Option<String> {
     look.host.why_not_stop()
 }
 
-/// Whether the only members that are down were stopped on purpose, which an active status already shows.
+/// Whether the only members that are down were stopped on purpose.
 fn is_planned(world: &World) -> bool {
-    world.etcd.has_no_alarms() && (defragmentation::stopped_unit(world).is_some() || lacks_only_paused(world))
+    world.etcd.has_no_alarms()
+        && (defragmentation::stopped_unit(world).is_some() || lacks_only_stopped(world))
 }
 
-fn lacks_only_paused(world: &World) -> bool {
+fn lacks_only_stopped(world: &World) -> bool {
     let Some(members) = world.members() else { return false };
-    let mut sick = members.iter().filter(|member| !world.is_healthy(member.id));
-    world.awaited_pause().is_some() && sick.all(|member| world.is_member_paused(member))
+    let sick = Vec::from_iter(members.iter().filter(|member| !world.is_healthy(member.id)));
+    !sick.is_empty()
+        && sick.iter().all(|member| world.is_member_paused(member) || world.restarting_unit(member).is_some())
 }
 
 #[cfg(test)]

@@ -121,7 +121,7 @@ pub(super) async fn in_turn<T>(
             outcome => return outcome,
         };
         if why != told {
-            tell(call, &format!("waiting: {why}")).await;
+            tell(call, &format!("not yet: {why}")).await;
             told = why;
         }
         tokio::time::sleep(INTERVAL).await;

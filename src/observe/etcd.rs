@@ -45,6 +45,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         fragmented: BTreeSet::new(),
         full_database: None,
         maintained_by: None,
+        restart_holders: BTreeMap::new(),
         links: Links::default(),
         rivals: BTreeSet::new(),
         divergence: None,
@@ -69,7 +70,9 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
             _ => Ok(None),
         }
     };
-    let ((health, statuses), mut alarms, recorded) = tokio::join!(answers, alarms(asked.clone()), recorded);
+    let in_quorum = asked.clone().filter(|_| matches!(membership, Membership::Confirmed(_)));
+    let ((health, statuses), mut alarms, recorded, earlier_holder) =
+        tokio::join!(answers, alarms(asked.clone()), recorded, Box::pin(restart_holder(in_quorum.as_ref())));
     let divergence = recorded.unwrap_or_else(|error| {
         alarms = Reading::Unknown(error.to_string());
         None
@@ -80,6 +83,8 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         _ => None,
     };
     let has_unhealthy = health.values().any(|health| *health != Health::Healthy);
+    // Asking a member that is down takes long enough for a restart to begin or to end.
+    let later_holder = Box::pin(restart_holder(in_quorum.as_ref().filter(|_| has_unhealthy))).await;
     let maintained_by = maintained_by(asked.filter(|_| has_unhealthy)).await;
     let mut healthy = statuses.values().filter(|status| health.get(&status.member) == Some(&Health::Healthy));
     Etcd {
@@ -93,6 +98,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         alarms,
         divergence,
         maintained_by,
+        restart_holders: earlier_holder.into_iter().chain(later_holder).collect(),
         membership,
         permission,
         ..unasked
@@ -109,6 +115,12 @@ async fn full_database(client: &Client, statuses: &BTreeMap<MemberId, MemberStat
 /// If the lock cannot be read, the member that is down is reported as unhealthy.
 async fn maintained_by(client: Option<Client>) -> Option<UnitName> {
     client?.lock_holder(ClusterLock::Maintenance.name()).await.ok()??.parse().ok()
+}
+
+/// The unit that holds the restart lock, and the age of its lease. An unreadable lock excuses no member.
+async fn restart_holder(client: Option<&Client>) -> Option<(UnitName, Duration)> {
+    let lock = client?.lock_state(ClusterLock::Restart.name()).await.ok()??;
+    Some((lock.holder.parse().ok()?, lock.lease_age))
 }
 
 /// Units that claim to be members of this very cluster, are not listed by its quorum here, and confirm a

@@ -8,7 +8,7 @@ const RESTART: &str = "etcd-charm/restart";
 /// `lease`: of the lock, which etcd/0 holds.
 fn a_voter_leaves_under_the_lock(model: &Model, lease: &str) {
     model.run(&["remove-unit", "etcd/2", "--no-prompt"]);
-    model.wait(&["etcd/2", "--message", &format!("etcd/0 holds the lock {RESTART}")]);
+    model.wait(&["etcd/2", "--message", "waiting for etcd/0 to finish"]);
     assert_eq!(model.member_ids("etcd/0").len(), 3);
     model.etcdctl("etcd/0", &format!("lease revoke {lease}"));
     model.settle(2);
@@ -79,7 +79,7 @@ mod long {
         // The status names the machine that needs attention, and the log the lock.
         let named = "no response); check that machine";
         model.wait(&["etcd/0", "etcd/1", "--status", "blocked", "--message", named, "--idle"]);
-        assert!(model.log().contains(&format!("etcd/2 holds the lock {RESTART}")));
+        assert!(model.log().contains("waiting for etcd/2 to finish"));
         model.etcdctl("etcd/0", &format!("lease revoke {lease}"));
         model.start_machines(["etcd/2"]);
         model.wait_idle("etcd/2");

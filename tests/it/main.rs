@@ -67,6 +67,7 @@ mod quorum;
 mod reference;
 mod rejections;
 mod replacing;
+mod reporting;
 mod restoring;
 mod scaling;
 mod sim;

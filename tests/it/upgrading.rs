@@ -245,7 +245,7 @@ install /run/snap /usr/local/sbin/snap"#;
         model.run(&["remove-unit", "etcd/2", "--no-prompt"]);
         model.wait(&["etcd/0", "--message", "Switching etcd to 3.5/stable: snapd is still changing"]);
         // Together these waits last longer than an ordinary lease.
-        let refusal = "cannot leave yet: Leaving: etcd/0 holds the lock";
+        let refusal = "cannot leave yet: Leaving: waiting for etcd/0 to finish";
         wait_until("a refusal to leave", || model.log().contains(refusal));
         assert_eq!(model.member_ids("etcd/1").len(), 3);
 

@@ -65,7 +65,7 @@ pub use database::{
 pub use error::Error;
 pub use hash::Hash;
 pub use history::{Arrival, Change, History, Recorded, Revision};
-pub use lock::{Holder, Lock, Taken};
+pub use lock::{Holder, Lock, LockState, Taken};
 pub use log::{telling, telling_of_last_run};
 pub use maintenance::{Downgrade, patience};
 pub use member::{Alarm, AlarmKind, ClusterId, IdError, Member, MemberId, MemberStatus};

@@ -187,7 +187,8 @@ impl HookLoop {
 
     fn retry(&mut self, step: &Step, why: String, now: Duration) -> Option<Sleep> {
         let summary = Short::new(format!("{step}: not possible yet")).or("A step is not possible yet");
-        let pending = StepReason::Pending { what: why.clone(), summary: summary.then("retrying") };
+        let pending =
+            StepReason::Pending { what: format!("{step}: {why}"), summary: summary.then("retrying") };
         let sleep = self.wait_for(Awaited::Step(step.kind()), pending, REFUSED_MAX, now);
         if sleep.is_none() {
             self.abandon(step, why);

@@ -32,6 +32,7 @@ pub mod naming;
 pub mod orphans;
 mod owner;
 mod pauses;
+mod planned_stop;
 mod port_trust;
 pub mod quorum;
 pub mod quota;

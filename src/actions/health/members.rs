@@ -78,6 +78,7 @@ impl Answer<'_> {
             None => "not checked",
             Some(Health::Healthy) if self.has_data_trouble => "responding",
             Some(Health::Healthy) => "healthy",
+            Some(_) if world.is_some_and(|w| w.restarting_unit(self.member).is_some()) => "restarting",
             Some(Health::Lagging) => "lagging",
             Some(Health::Unhealthy(_)) if world.is_some_and(is_paused) => "paused",
             Some(Health::Unhealthy(why)) => why,

@@ -251,9 +251,7 @@ fn a_lock_keeps_others_out_while_its_holder_lives() {
         let Server { client, .. } = &Server::alone(&binaries, &pki).await;
         let lock = locked(client, "etcd/0", 21).await.unwrap();
         let others = client.try_lock("lock", "etcd/1", 2, is_unit).await.unwrap();
-        assert!(
-            matches!(others, Taken::Elsewhere(holder) if holder.to_string() == "etcd/0 holds the lock lock")
-        );
+        assert!(matches!(others, Taken::Elsewhere(holder) if holder.by == "etcd/0"));
         its_lease_is_renewed(client).await;
         lock.unlock().await.unwrap();
         assert_eq!(client.lock_holder("lock").await.unwrap(), None);

@@ -39,12 +39,19 @@ pub enum Taken {
 
 /// Who has a lock.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
-#[display("{by} holds the lock {key}")]
+#[display("waiting for {by} to finish")]
 pub struct Holder {
-    /// The lock's key.
-    pub key: String,
     /// The key's value.
     pub by: String,
+}
+
+/// A lock as somebody sees it who does not want to take it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LockState {
+    /// The holder's name.
+    pub holder: String,
+    /// The time since its lease was granted or renewed. A new raft leader renews all leases.
+    pub lease_age: Duration,
 }
 
 /// The content of the lock's key; empty if there is none.
@@ -67,10 +74,6 @@ impl Wish<'_> {
     fn is_kept_out_by(&self, found: &Found) -> bool {
         found.lease != 0 && found.by != self.holder && (self.may_hold)(&found.by)
     }
-
-    fn elsewhere(&self, by: String) -> Taken {
-        Taken::Elsewhere(Holder { key: self.name.to_owned(), by })
-    }
 }
 
 impl Client {
@@ -89,7 +92,7 @@ impl Client {
         // Waiting units poll often, and a lease is a write on every member.
         let found = self.found(name).await?.unwrap_or_default();
         if wish.is_kept_out_by(&found) {
-            return Ok(wish.elsewhere(found.by));
+            return Ok(Taken::Elsewhere(Holder { by: found.by }));
         }
         let granted =
             self.call("lease grant", async |mut client| client.lease_grant(ttl_s, None).await).await?;
@@ -98,7 +101,7 @@ impl Client {
             Ok(None) => Ok(Taken::Held(self.keep(lease, granted.ttl()))),
             Ok(Some(found)) => {
                 self.revoke(lease).await?;
-                Ok(wish.elsewhere(found.by))
+                Ok(Taken::Elsewhere(Holder { by: found.by }))
             }
             Err(error) => {
                 // The key may have been written; it disappears with its lease. If this fails too, the lease
@@ -146,6 +149,17 @@ impl Client {
     /// The current value of the lock `name`: its holder's name if it is held.
     pub async fn lock_holder(&self, name: &str) -> Result<Option<String>> {
         Ok(self.found(name).await?.filter(|found| found.lease != 0).map(|found| found.by))
+    }
+
+    /// The state of the lock `name`, if it is held.
+    pub async fn lock_state(&self, name: &str) -> Result<Option<LockState>> {
+        let Some(Found { by, lease, .. }) = self.found(name).await?.filter(|found| found.lease != 0) else {
+            return Ok(None);
+        };
+        let ask = async |mut client: etcd_client::Client| client.lease_time_to_live(lease, None).await;
+        let answer = self.call("lease lookup", ask).await?;
+        let lease_age = Duration::from_secs(answer.granted_ttl().abs_diff(answer.ttl()));
+        Ok(Some(LockState { holder: by, lease_age }))
     }
 
     async fn found(&self, name: &str) -> Result<Option<Found>> {
@@ -253,8 +267,6 @@ mod tests {
         assert!(!wish.is_kept_out_by(&found("etcd/1", 0)), "its lease never expires");
         assert!(!wish.is_kept_out_by(&found("rolling upgrade, ask Bob", 5)));
         assert!(!wish.is_kept_out_by(&found("etcd/0", 5)), "left by a run that was killed");
-        let Taken::Elsewhere(holder) = wish.elsewhere("etcd/1".to_owned()) else { panic!() };
-        assert_eq!(holder.to_string(), "etcd/1 holds the lock lock");
     }
 
     #[test]

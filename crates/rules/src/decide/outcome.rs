@@ -56,6 +56,8 @@ pub enum Waiting {
     Snapd(Reason),
     /// Members are unhealthy; they may just be restarting.
     Members(Reason),
+    /// Another unit is restarting its member. No hook may announce the end of that.
+    PlannedStop(Reason),
 }
 
 impl Waiting {
@@ -65,7 +67,7 @@ impl Waiting {
         match self {
             // Units join one at a time: wait as long as a run may.
             Waiting::Turn(_) => 75_000,
-            Waiting::Start(_) | Waiting::Snap(_) => 60_000,
+            Waiting::Start(_) | Waiting::Snap(_) | Waiting::PlannedStop(_) => 60_000,
             Waiting::Leave(_) | Waiting::Quorum(_) | Waiting::Restarts(_) => 30_000,
             Waiting::Cluster(_) | Waiting::Departure(_) | Waiting::Snapd(_) => 20_000,
             Waiting::Clients(_) => 15_000,
@@ -83,6 +85,7 @@ impl Waiting {
             Waiting::Quorum(reason)
             | Waiting::Clients(reason)
             | Waiting::Members(reason)
+            | Waiting::PlannedStop(reason)
             | Waiting::Departure(reason)
             | Waiting::Restarts(reason)
             | Waiting::Snap(reason)

@@ -139,10 +139,11 @@ pub(super) fn list_of_sick(w: &World, members: &[Member]) -> String {
     joined(BTreeSet::from_iter(told), ", ")
 }
 
-/// The unhealthy voters that are neither paused nor being removed, each with its trouble.
+/// The unhealthy voters that are not paused, restarting or being removed, each with its trouble.
 fn sick_voters<'a>(w: &'a World, members: &'a [Member]) -> impl Iterator<Item = (&'a Member, String)> {
     let stay = voters(members).filter(|member| !w.is_leaving(member) && !w.is_member_paused(member));
-    stay.filter_map(|member| Some((member, trouble(w, member)?)))
+    let unplanned = stay.filter(|member| w.restarting_unit(member).is_none());
+    unplanned.filter_map(|member| Some((member, trouble(w, member)?)))
 }
 
 pub(super) fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {

@@ -26,6 +26,11 @@ reasons! {
         remedy: "Follow the status. Every unit must be able to reach the client port and the peer port of \
             every other unit. If the machine is lost, [replace it](../how-to/replace-a-lost-machine.md). The \
             status suggests this only if nothing responds at the machine's address.";
+    Restarting { unit: UnitName = "etcd/1" }
+        Waiting: "Waiting for {unit} to restart",
+        meaning: "The named unit has stopped its member on purpose, for a restart or an upgrade. The other members \
+            are serving.",
+        remedy: "No action is needed. If the member does not return in time, the status changes to `UnHealthy`.";
     PeerPortClosed {
         who: String = "etcd0 (10.0.0.1)", ports: String = "port 2379: open, port 2380: no response", remedy: Advice
     }

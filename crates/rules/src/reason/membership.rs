@@ -141,7 +141,7 @@ reasons! {
         short: "Leaving: this unit's member cannot be removed safely yet",
         meaning: "The other members need this member for a quorum, too few of the remaining units have \
             joined, or clients know only the addresses of departing members. \
-            `etcd/1 holds the lock` means that the named unit is restarting or upgrading. This unit \
+            `waiting for etcd/1 to finish` means that the named unit is restarting or upgrading. This unit \
             keeps serving, and its hook keeps failing until the member can leave.",
         remedy: "Wait until the units that the status names have joined or finished, and bring back any \
             members that are down. If the members' data differs, run `replace-data` first.";

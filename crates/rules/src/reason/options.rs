@@ -44,8 +44,8 @@ reasons! {
     AwaitsRestart { refusal: String }
         Waiting: "Waiting to restart etcd: {refusal}",
         short: "Waiting to restart etcd until the cluster can spare this member",
-        meaning: "Members restart one at a time. `etcd/1 holds the lock etcd-charm/restart` means that the \
-            named unit is restarting, upgrading, leaving or defragmenting. If that unit's hook dies, the \
+        meaning: "Members restart one at a time. `waiting for etcd/1 to finish` means that the \
+            named unit is restarting, upgrading, leaving or defragmenting. If that unit's hook dies, its \
             lock expires after a minute, or after an hour if snapd is still changing its snap. Otherwise \
             the status says what prevents the restart, for example that the cluster is not responding.",
         remedy: "No action is needed. If the status persists, check that unit, or fix the cause given in the \

@@ -1,6 +1,7 @@
 //! What etcd has answered.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use etcd_charm_ports::etcd::{Alarm, Member, MemberId, MemberStatus, Permission, Users, Version};
 use etcd_charm_ports::juju::UnitName;
@@ -36,6 +37,8 @@ pub struct Etcd {
     pub full_database: Option<FullDatabase>,
     /// The unit that holds the maintenance lock. The lock is read only while a member is unhealthy.
     pub maintained_by: Option<UnitName>,
+    /// The units that held the restart lock just before or after the members were asked, each with the age of its lease.
+    pub restart_holders: BTreeMap<UnitName, Duration>,
     /// Units whose servers prove a quorum of this very cluster with their members, while this unit's own server
     /// proves one without them.
     pub rivals: BTreeSet<UnitName>,

@@ -18,6 +18,10 @@ pub(super) fn all(w: &World) -> Vec<Advice> {
 
 /// The status of a restart that waits in vain for such a connection.
 pub(crate) fn restart_blocker(w: &World) -> Option<Reason> {
+    // The connections of a member that restarts come and go.
+    if w.units_in_turn().next().is_some() {
+        return None;
+    }
     Some(OptionReason::RestartNeedsLink { fault: all(w).into_iter().next()? }.into())
 }
 

@@ -38,6 +38,9 @@ pub(crate) fn next(w: &World) -> Next {
     if reason.is_unhealthy() {
         return Next::Wait(Waiting::Members(reason));
     }
+    if matches!(reason, Reason::Health(HealthReason::Restarting { .. })) {
+        return Next::Wait(Waiting::PlannedStop(reason));
+    }
     // Everything that does not need snapd is done.
     if matches!(w.host.software.tracked_channel, TrackedChannel::Busy(_)) {
         return Next::Wait(Waiting::Snapd(reason));
@@ -91,7 +94,17 @@ fn of(w: &World) -> Reason {
         .or_else(|| startup_check::status(w))
         .or_else(|| certificates::not_renewed(w))
         .or_else(|| why_option_waits(w))
+        .or_else(|| awaited_restart(w))
         .unwrap_or_else(|| healthy(w))
+}
+
+/// A defragmentation holds the restart lock too, but it can take long, and only adds a warning.
+fn awaited_restart(w: &World) -> Option<Reason> {
+    if defragmentation::stopped_unit(w).is_some() {
+        return None;
+    }
+    let unit = w.members()?.iter().find_map(|member| w.restarting_unit(member))?;
+    Some(HealthReason::Restarting { unit: unit.clone() }.into())
 }
 
 /// An alarm always comes first, whatever the result of the run, and then a lost quorum: they concern

@@ -101,6 +101,7 @@ pub fn first_hook(number: u32) -> World {
             fragmented: BTreeSet::new(),
             full_database: None,
             maintained_by: None,
+            restart_holders: Default::default(),
             links: Default::default(),
             rivals: BTreeSet::new(),
             divergence: None,

@@ -422,9 +422,9 @@ mod tests {
         use crate::world::Health;
         let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
         w.host.server.restart_due = Some(RestartDue::default());
-        w.attempts.failed.insert(StepKind::RestartService, "etcd/1 holds the lock".into());
+        w.attempts.failed.insert(StepKind::RestartService, "waiting for etcd/1 to finish".into());
         let told = |w: &World| crate::decide::rig::worlds::done(next(w).unwrap()).to_string();
-        assert_eq!(told(&w), "waiting Waiting to restart etcd: etcd/1 holds the lock");
+        assert_eq!(told(&w), "waiting Waiting to restart etcd: waiting for etcd/1 to finish");
         w.etcd.health.insert(etcd_charm_ports::etcd::MemberId(102), Health::Unhealthy("unreachable".into()));
         assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd2 (10.0.0.3) unreachable"));
     }

@@ -279,9 +279,9 @@ fn a_member_that_etcd_refuses_to_remove_still_counts() {
 #[test]
 fn a_voter_keeps_its_machine_while_another_unit_holds_the_restart_lock() {
     let mut w = leaver(&three(), &["etcd/1", "etcd/2"]);
-    w.attempts.failed.insert(StepKind::RemoveMember, "etcd/1 holds the lock".into());
+    w.attempts.failed.insert(StepKind::RemoveMember, "waiting for etcd/1 to finish".into());
     w.attempts.refused.insert(StepKind::RemoveMember);
-    assert_eq!(waits_for(&w), "Leaving: etcd/1 holds the lock");
+    assert_eq!(waits_for(&w), "Leaving: waiting for etcd/1 to finish");
     assert!(why_hook_fails(&w, &reason_of(next(&w))).is_some());
 }
 

@@ -218,7 +218,7 @@ pub(super) const TOLD: [Twist; 43] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 59] = [
+pub(super) const FOUND: [Twist; 60] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
     twist("Ubuntu is being upgraded", |w| {
         w.host.server.is_paused = true;
@@ -237,6 +237,10 @@ pub(super) const FOUND: [Twist; 59] = [
         change_config(w, Outcome::Rejected { inputs, refusal: Refusal::new("debug", "it ended") });
     }),
     twist("this unit holds the restart lock", |w| w.host.server.holds_restart_lock = true),
+    twist("another unit holds the restart lock", |w| {
+        let holder = w.peers.units.keys().next().cloned();
+        w.etcd.restart_holders.extend(holder.map(|unit| (unit, std::time::Duration::ZERO)));
+    }),
     twist("the snap is not mounted", |w| not_usable(w, Unready::NotMounted("230".into()))),
     twist("the snap is disabled", |w| not_usable(w, Unready::NotInUse)),
     twist("nothing to install from", |w| {

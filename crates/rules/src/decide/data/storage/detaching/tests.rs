@@ -140,9 +140,9 @@ fn data_that_cannot_move_stays_where_the_quorum_needs_it() {
     let told = "no space; only 0 of the other 0 voting members passed the health check, but a quorum needs 1";
     assert!(fails(&w).unwrap().contains(told), "{:?}", fails(&w));
     let mut w = detaching(&three());
-    w.attempts.failed.insert(StepKind::MoveData, "etcd/1 holds the lock etcd-charm/restart".into());
+    w.attempts.failed.insert(StepKind::MoveData, "waiting for etcd/1 to finish".into());
     w.attempts.refused.insert(StepKind::MoveData);
-    assert!(fails(&w).unwrap().contains("etcd/1 holds the lock"), "it gets its turn");
+    assert!(fails(&w).unwrap().contains("waiting for etcd/1 to finish"), "it gets its turn");
     w.attempts.refused.clear();
     assert_eq!(next(&w), Next::Do(Step::StopService));
     w.etcd
