@@ -19,6 +19,7 @@ mod downgrade;
 mod health;
 mod install;
 mod list_changes;
+mod logging;
 mod maintain;
 mod package_credentials;
 mod pause;
@@ -116,10 +117,7 @@ impl Action {
         }
     }
 
-    /// Each arm shows what its action needs: only this `machine`, which works while Juju does not answer; the
-    /// whole `world`; or that as the `leader`.
     async fn perform(self, call: Call<'_>) -> Result<Report> {
-        let Call { context, tools, .. } = call;
         if self.follows() != Follows::Nothing {
             remembered::forget()?;
         }
@@ -129,8 +127,22 @@ impl Action {
             Action::Debug => Err(anyhow!("Juju was not asked")),
             _ => moved.map(|()| unless_foreign(&self, call))?.await?,
         };
+        let action = self.with_parameters(call.tools).await?;
+        let description = logging::describe(call.name, &action);
+        let work = Box::pin(action.dispatch(call, world));
+        let Some(description) = description else { return work.await };
+        logging::start(call, &description).await;
+        let outcome = work.await;
+        logging::end(&description, &outcome);
+        outcome
+    }
+
+    /// Each arm shows what its action needs: only this `machine`, which works while Juju does not answer; the
+    /// whole `world`; or that as the `leader`.
+    async fn dispatch(self, call: Call<'_>, world: Result<Seen>) -> Result<Report> {
+        let Call { context, tools, .. } = call;
         let (unit, machine) = (&context.unit, observe::local);
-        match self.with_parameters(tools).await? {
+        match self {
             Action::AlarmDisarm => alarms::disarm(&machine().await?).await,
             Action::AlarmList => alarms::list(&machine().await?).await,
             Action::Checkup => Ok(checkup::run(call, &world?.world).await),

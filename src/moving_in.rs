@@ -73,7 +73,7 @@ fn take(file: StateFile, from: &Path, to: &Path) -> Result<()> {
         Ok(None) => {}
         Ok(Some(bytes)) => {
             record::write_file(to, bytes, 0o600)?;
-            tracing::info!(from = %from.display(), to = %to.display(), "moved one of this charm's own files");
+            tracing::debug!(from = %from.display(), to = %to.display(), "moved one of this charm's own files");
         }
         Err(why) => {
             let why = format!("{why:#}");

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use etcd_charm_ports::juju::{Context, Tools};
+use etcd_charm_rules::decide::reports::last_status::LastStatus;
 use etcd_charm_rules::decide::reports::status;
 use etcd_charm_rules::decide::{self, Next};
 use etcd_charm_rules::event::Event;
@@ -47,7 +48,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
             Published::Told(world, reason) => break (world, reason),
             // Happens at most once: from now on nothing questionable is remembered.
             Published::Doubtful(relation) => {
-                tracing::info!(%relation, "cached Juju responses are outdated; querying Juju for everything \
+                tracing::debug!(%relation, "cached Juju responses are outdated; querying Juju for everything \
                     again");
                 tools.forget_answers();
             }
@@ -56,7 +57,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     if let Some((id, revision)) = context.unused_secret.as_ref().filter(|_| world.leads()) {
         publish::secrets::remove(id, Some(*revision), tools).await;
     }
-    last_status::remember(&world, &reason);
+    last_status::remember(&LastStatus::of(&world, &reason));
     fast_path::remember(&world, &reason, tools);
     if let Err(error) = daily::after(&event, &world, tools).await {
         tracing::debug!(error = %format!("{error:#}"), "the daily check for a newer etcd failed");

@@ -1,24 +1,40 @@
-//! Keeps the facts about the unit's status for the `health` action.
+//! Keeps the facts about the unit's final status, and logs how it changes.
 
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::{Status, StoredStatus};
 use etcd_charm_rules::decide::reports::last_status::LastStatus;
-use etcd_charm_rules::reason::Reason;
-use etcd_charm_rules::world::World;
 
 const FILE: &str = "/run/etcd-charm.last-status";
 
-/// Records the status that has just been set. Without the record, `health` quotes the status even if it is outdated.
-pub fn remember(world: &World, reason: &Reason) {
-    let record = serde_json::to_vec(&LastStatus::of(world, reason)).unwrap_or_default();
+/// Records the status that has just been set. Without the record, the next hook logs the status again, and `health`
+/// quotes it even if it is outdated.
+pub fn remember(status: &LastStatus) {
+    log_change(status);
+    let record = serde_json::to_vec(status).unwrap_or_default();
     if let Err(error) = files::write_atomic(FILE, &record, 0o600) {
         tracing::debug!(%error, "could not record the status");
     }
 }
 
+fn log_change(status: &LastStatus) {
+    let Some(change) = status.change_since(&read()) else { return };
+    for problem in &change.dropped {
+        tracing::info!("No longer reported: {problem}");
+    }
+    if change.has_new_problem {
+        tracing::warn!("Status: {}", status.message);
+    } else {
+        tracing::info!("Status: {}", status.message);
+    }
+}
+
+/// The facts about the last recorded status.
+pub fn read() -> LastStatus {
+    let bytes = files::read(FILE).ok().flatten().unwrap_or_default();
+    serde_json::from_slice(&bytes).unwrap_or_default()
+}
+
 /// The facts about the status that Juju has.
 pub fn recall(stored: &StoredStatus) -> LastStatus {
-    let bytes = files::read(FILE).ok().flatten().unwrap_or_default();
-    let record = serde_json::from_slice::<LastStatus>(&bytes).ok();
-    record.filter(|record| record.message == Status::full_message(&stored.message)).unwrap_or_default()
+    Some(read()).filter(|record| record.message == Status::full_message(&stored.message)).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Planned work never looks like a fault, and a fault is shown while it lasts.
+//! Planned work never looks like a fault, and a fault is shown while it lasts and logged when it begins and ends.
 
 use crate::sim::{Blocked, Model, wait_until};
 use crate::walking::assert_on;
@@ -77,10 +77,28 @@ fn a_member_does_not_return(model: &Model) {
         ),
     );
     model.failing_action("etcd/2", &["restart"]);
-    model.check("etcd/0").wait_for("etcd/0", Blocked, "UnHealthy with 3 known peers: etcd/2 ");
+    model.check("etcd/0").check("etcd/0").wait_for(
+        "etcd/0",
+        Blocked,
+        "UnHealthy with 3 known peers: etcd/2 ",
+    );
     model.shell(
         "etcd/2",
         &format!("rm {rule} && systemctl daemon-reload && systemctl restart snap.etcd.etcd"),
     );
     model.check("etcd/2").check_all().settle(3);
+
+    assert_eq!(logged(model, "etcd/0", "WARNING", "Status: UnHealthy with 3 known peers: "), 1);
+    assert_eq!(
+        logged(model, "etcd/0", "INFO", "No longer reported: UnHealthy with 3 known peers: etcd/2 "),
+        1
+    );
+    assert_eq!(logged(model, "etcd/2", "INFO", "Action started: restart"), 2);
+    assert_eq!(logged(model, "etcd/2", "WARNING", "Action failed: restart"), 1);
+    assert_eq!(logged(model, "etcd/0", "INFO", "Recording the owner"), 0);
+}
+
+/// How often the unit has logged this text at this level or above.
+fn logged(model: &Model, unit: &str, level: &str, text: &str) -> usize {
+    model.run(&["debug-log", "--replay", "--include", unit, "--level", level]).matches(text).count()
 }

@@ -182,7 +182,11 @@ impl HookLoop {
         self.attempts.done.insert(step.kind());
         self.wait = None;
         self.last_sleep = None;
-        tracing::info!("{step}");
+        if step.is_bookkeeping() {
+            tracing::debug!("{step}");
+        } else {
+            tracing::info!("{step}");
+        }
     }
 
     fn retry(&mut self, step: &Step, why: String, now: Duration) -> Option<Sleep> {
@@ -191,7 +195,9 @@ impl HookLoop {
             StepReason::Pending { what: format!("{step}: {why}"), summary: summary.then("retrying") };
         let sleep = self.wait_for(Awaited::Step(step.kind()), pending, REFUSED_MAX, now);
         if sleep.is_none() {
-            self.abandon(step, why);
+            // Waiting for a turn is no fault. If a fault is the cause, the status reports it.
+            tracing::info!(reason = %why, "{step}: not done yet");
+            self.mark_failed(step, why);
         }
         self.attempts.refused.insert(step.kind());
         sleep
@@ -200,6 +206,10 @@ impl HookLoop {
     /// Marks this kind of step as failed for the rest of the loop.
     pub fn abandon(&mut self, step: &Step, why: String) {
         tracing::warn!(error = %why, "{step}: not done");
+        self.mark_failed(step, why);
+    }
+
+    fn mark_failed(&mut self, step: &Step, why: String) {
         self.attempts.refused.remove(&step.kind());
         self.attempts.failed.insert(step.kind(), why);
         self.wait = None;

@@ -9,6 +9,7 @@ mod backups;
 mod certificates;
 mod data;
 mod health;
+mod identity;
 mod membership;
 mod options;
 #[cfg(test)]
@@ -79,6 +80,15 @@ macro_rules! topics {
                 }
             }
 
+            /// What stays the same in the most urgent part while its figures change, without any warnings.
+            pub(crate) fn identity(&self) -> String {
+                match self {
+                    Reason::Healthy { .. } => "Healthy".to_owned(),
+                    Reason::Both(first, _) => first.identity(),
+                    $(Reason::$topic(reason) => reason.identity(),)+
+                }
+            }
+
             /// The parts of the message that are advice.
             pub fn advice(&self) -> Vec<&crate::remedy::Advice> {
                 match self {
@@ -145,6 +155,11 @@ impl Reason {
     /// The reason with which the message begins.
     pub fn first(&self) -> &Reason {
         if let Reason::Both(first, _) = self { first.first() } else { self }
+    }
+
+    /// The warnings in the message.
+    pub(crate) fn warnings(&self) -> &[Warning] {
+        if let Reason::Healthy { warnings, .. } = self { warnings } else { &[] }
     }
 
     /// The single reasons that make up this one, the most serious first.

@@ -470,6 +470,22 @@ impl Step {
         self.into()
     }
 
+    /// Whether it changes only the charm's own records and helper files, which the log shows at DEBUG.
+    pub(crate) fn is_bookkeeping(&self) -> bool {
+        matches!(
+            self,
+            Step::ClaimMachine(_)
+                | Step::ClaimStorage(_)
+                | Step::EndChange { .. }
+                | Step::ForgetDraft
+                | Step::ForgetFailedDefragmentation
+                | Step::ForgetRefusedUpgrade
+                | Step::NoteDispensable(_)
+                | Step::NoteUnhealthyMembers(_)
+                | Step::WriteShellProfile(_)
+        )
+    }
+
     /// Whether it restarts a serving member, under the restart lock.
     pub(crate) fn restarts_in_turn(&self) -> bool {
         matches!(

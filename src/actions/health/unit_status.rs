@@ -1,7 +1,6 @@
 //! The unit's status in the `health` action: keeps it consistent with the action's verdict, and prints it in full.
 
 use anyhow::Result;
-use etcd_charm_ports::host::record;
 use etcd_charm_ports::juju::{Status, StatusKind, StoredStatus, Tools};
 use etcd_charm_rules::decide::reports::diagnosis::{Diagnosis, Reported};
 use etcd_charm_rules::decide::reports::last_status::LastStatus;
@@ -12,9 +11,6 @@ use etcd_charm_rules::world::World;
 use crate::actions::call::Call;
 use crate::actions::report::{Results, grouped};
 use crate::reconcile::{fast_path, last_status, remembered};
-
-/// This file has the status that a failure has set, until the next success.
-const FAILED: &str = "/run/etcd-charm.health-failed";
 
 /// The status that Juju has for this unit.
 pub(super) struct UnitStatus {
@@ -27,8 +23,8 @@ pub(super) struct UnitStatus {
 impl UnitStatus {
     /// Reads the status. If the cluster is healthy, this first replaces a status that an earlier failure has set.
     pub async fn read(call: Call<'_>, is_healthy: bool) -> UnitStatus {
-        if is_healthy && let Err(error) = unblock(call).await {
-            return UnitStatus::unknown(&error);
+        if is_healthy && last_status::read().is_from_health {
+            call.tell_what_stands_now().await;
         }
         UnitStatus::stored(call.tools).await
     }
@@ -39,8 +35,8 @@ impl UnitStatus {
             Ok(stored) => stored,
             Err(error) => return UnitStatus::unknown(&error.into()),
         };
-        let is_own = std::fs::read_to_string(FAILED).is_ok_and(|message| message == stored.message);
-        UnitStatus { facts: last_status::recall(&stored), stored, is_from_hook: !is_own }
+        let facts = last_status::recall(&stored);
+        UnitStatus { is_from_hook: !facts.is_from_health, facts, stored }
     }
 
     fn unknown(error: &anyhow::Error) -> UnitStatus {
@@ -107,16 +103,8 @@ async fn set(reason: &Reason, tools: &Tools) -> Result<StoredStatus> {
     fast_path::forget()?;
     let status = reason.status();
     tools.status_set(&status).await?;
-    record::write_file(FAILED, status.shown(), 0o600)?;
+    last_status::remember(&LastStatus::from_health(reason));
     Ok(StoredStatus::from(&status))
-}
-
-async fn unblock(call: Call<'_>) -> Result<()> {
-    if record::exists(FAILED)? {
-        call.tell_what_stands_now().await;
-        record::remove(FAILED)?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -48,6 +48,11 @@ impl Short {
         Short { causes, next_step: self.next_step.clone() }
     }
 
+    /// The most informative phrase for the cause.
+    pub(crate) fn cause(&self) -> String {
+        self.causes[0].clone()
+    }
+
     /// Each cause with each next step, in order of preference.
     fn candidates(&self) -> impl Iterator<Item = String> {
         self.causes.iter().flat_map(|cause| {

@@ -8,6 +8,8 @@ pub enum Flag {
     /// The warning concerns the availability or the data of the whole cluster, so it stays ahead of any that a hook
     /// adds while it publishes.
     ThreatensCluster,
+    /// The warning describes planned work, so the log does not treat it as a problem.
+    Planned,
 }
 
 /// Defines an enum with its `Display`, its states and its rows. Each variant has:
@@ -64,6 +66,16 @@ macro_rules! reasons {
                     $(Self::$variant { .. } => &[$($(super::Flag::$flag),+)?],)+
                 };
                 declared.contains(&flag)
+            }
+
+            /// What stays the same while ages, counts and quoted errors change.
+            pub fn identity(&self) -> String {
+                match self {
+                    $(Self::$variant $({ $($field),+ })? => super::identity::of(
+                        concat!(stringify!($name), "::", stringify!($variant)),
+                        &[$($((stringify!($field), $field)),+)?],
+                    ),)+
+                }
             }
 
             /// Its fields that are advice.

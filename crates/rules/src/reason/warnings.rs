@@ -9,18 +9,18 @@ use crate::world::Unread;
 
 reasons! {
     /// What the status of a healthy unit adds in parentheses.
-    #[derive(strum::IntoStaticStr)]
     pub enum Warning;
 
     Paused { units: String = "etcd/1" }
         Active: "paused: {units}",
         short: "paused: several units",
-        flags: ThreatensCluster,
+        flags: ThreatensCluster | Planned,
         meaning: "The other members are serving, but the cluster can tolerate fewer failures.",
         remedy: "[Resume that unit](../how-to/reboot.md) when the work on its machine is done.";
     InMaintenance { unit: String = "etcd/1" }
         Active: "{unit} is down for maintenance",
         short: "a member is down for maintenance",
+        flags: Planned,
         meaning: "That unit is defragmenting its member. Clients use the other members meanwhile.",
         remedy: "Wait. The warning clears at the first `update-status` after the member is back.";
     Crashing { count: u32 = "6", how: String = ", killed by SIGKILL, possibly because the machine ran out of memory", service: &'static str = "snap.etcd.etcd" }
