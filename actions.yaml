@@ -2,7 +2,8 @@ health:
   description: |
     Show the health of the cluster. The output begins with each problem and its remedy, followed by a table of the
     members. If the cluster is unhealthy, the action fails, and its message is the diagnosis. `status` has this unit's
-    full status, and `diagnosis` has the current problem if the last hook did not report it.
+    full status, and `diagnosis` has the current problem if the last hook did not report it. The last result,
+    `what-was-found`, repeats the problems and warnings.
 
     For each member, it shows the ID, name and URLs, whether the member is healthy (and if not, why), whether it is the
     raft leader or a learner, and its database size and version. It also shows alarms, known problems in the etcd

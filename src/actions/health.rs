@@ -5,6 +5,7 @@ mod details;
 mod members;
 mod observation;
 mod performance;
+mod section;
 mod unit_status;
 
 use anyhow::Result;
@@ -12,7 +13,6 @@ use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::decide::disasters::manual_restore;
 use etcd_charm_rules::decide::reports::diagnosis::Diagnosis;
 use etcd_charm_rules::decide::server::defragmentation;
-use etcd_charm_rules::reason::Warning;
 use etcd_charm_rules::world::{Health, Membership, World};
 
 use self::unit_status::UnitStatus;
@@ -27,7 +27,7 @@ pub(super) async fn run(call: Call<'_>, mut seen: Result<Seen>) -> Result<Report
     let (world, answers, measured) = tokio::join!(
         with_contacts(seen),
         members::ask(&look),
-        performance::results(&look, call.context.unit.application()),
+        performance::measure(&look, call.context.unit.application()),
     );
     let known_world = world.as_ref().ok();
     let restored_by_hand = known_world.and_then(manual_restore::status).map(|reason| reason.to_string());
@@ -38,12 +38,12 @@ pub(super) async fn run(call: Call<'_>, mut seen: Result<Seen>) -> Result<Report
         None => clients::Clients::default(),
     };
 
-    let mut results = measured;
-    results.extend(clients.results);
-    results.extend(known_world.map(details::of_world).unwrap_or_default());
+    let mut section =
+        clients.section.join(measured).join(known_world.map(details::of_world).unwrap_or_default());
+    section.results.insert("access.by-role".to_owned(), details::by_role(known_world));
     if !matches!(look.etcd.membership, Membership::NobodyToAsk) {
-        results.extend(details::of_machine(&look).await);
-        results.extend(cluster_results(&answers, &look, verdict.is_none()));
+        section = section.join(details::of_machine(&look).await);
+        section.results.extend(cluster_results(&answers, &look, verdict.is_none()));
     }
 
     let mut status = UnitStatus::read(call, verdict.is_none()).await;
@@ -56,12 +56,17 @@ pub(super) async fn run(call: Call<'_>, mut seen: Result<Seen>) -> Result<Report
         problems.extend(verdict.clone());
     }
     problems.splice(..0, clients.exhaustion);
-    let opening = opening(&problems, &warnings(&diagnosis, &status, &results), &status);
+    let mut warnings = section.warnings_after(&diagnosis.warnings);
+    warnings.extend_from_slice(status.failed_work());
+    let opening = opening(&problems, &warnings, &status);
     // Juju sorts the results by name, and shows the log before them.
     for line in opening.iter().chain(&members::table(&answers, &look, known_world)) {
         call.tools.progress(line).await;
     }
 
+    let mut results = section.results;
+    // This key sorts last, so the verdict is still on the screen after all results.
+    results.insert("what-was-found".to_owned(), opening.join("\n"));
     let failure = verdict.map(|_| problems.join("; "));
     if let Some(why) = &failure {
         results.extend(status.news(&diagnosis).map(|text| ("diagnosis".to_owned(), text)));
@@ -106,21 +111,6 @@ fn opening(problems: &[String], warnings: &[String], status: &UnitStatus) -> Vec
         );
     }
     lines
-}
-
-/// The warnings of a status, and those that only this action measures.
-fn warnings(diagnosis: &Diagnosis, status: &UnitStatus, results: &Results) -> Vec<String> {
-    let mut all = Vec::from_iter(diagnosis.warnings.iter().map(Warning::to_string));
-    all.extend_from_slice(status.failed_work());
-    let has_wal_warning =
-        diagnosis.warnings.iter().any(|warning| matches!(warning, Warning::WalFillsDisk { .. }));
-    for (key, warning) in results.iter().filter(|(key, _)| key.ends_with(".warning")) {
-        let is_repeated = all.contains(warning) || (key == "wal.warning" && has_wal_warning);
-        if !is_repeated {
-            all.push(warning.clone());
-        }
-    }
-    all
 }
 
 fn cluster_results(answers: &[members::Answer<'_>], look: &Local, is_healthy: bool) -> Results {

@@ -13,6 +13,7 @@ pub fn health_tells_the_truth(model: &Model, kind: Kind) {
     let output = results["output"].as_str().unwrap();
     assert_eq!(output.lines().last(), Some("cluster is healthy"), "{output}");
     assert_eq!(results.to_string().contains("2026-06-01"), kind.channel == OLD.channel, "{results}");
+    assert_eq!(results["access"]["by-role"], "not in use");
     let days = results["certificates"]["days-left"].as_str().and_then(|days| days.parse::<u32>().ok());
     assert!(days.is_some_and(|days| days > 30), "{results}");
     assert_eq!(output.matches(" is healthy: got healthy result from https://").count(), 4, "{output}");
@@ -25,6 +26,7 @@ pub fn health_tells_the_truth(model: &Model, kind: Kind) {
     let output = results["output"].as_str().unwrap();
     assert_eq!(output.lines().last(), Some("cluster is unhealthy"), "{output}");
     assert!(failure.as_ref().unwrap().contains("juju remove-unit --force etcd/2"), "{failure:?}");
+    assert!(results["what-was-found"].as_str().unwrap().starts_with("problem: UnHealthy "), "{results}");
     assert_as_documented(model, "etcd/1", "A dead machine");
     model.kill_machines(["etcd/0"]);
     let (_, failure) = model.action("etcd/1", &["health"]);

@@ -61,8 +61,11 @@ fn restore_by_hand(model: &Model, units: &[String], round: &str) {
 fn follow_the_status(model: &Model) {
     model.check_all().wait_for("etcd/1", Blocked, "etcd was restored by hand");
     assert!(model.shown("etcd/1").ends_with("juju run etcd/1 snapshot --wait=30m"));
+    let has_rival = |text: &str| text.contains("still serve the previous data");
     for action in ["defrag", "health"] {
-        assert!(model.failing_action("etcd/1", &[action]).starts_with("etcd was restored by hand"));
+        let failure = model.failing_action("etcd/1", &[action]);
+        assert!(failure.starts_with("etcd was restored by hand"), "{failure}");
+        assert_eq!(has_rival(&failure), has_rival(&model.shown("etcd/1")), "{failure}");
     }
     model.paste(model.run_action("etcd/1", &["snapshot"])["next"].as_str().unwrap());
     model.settle(3);

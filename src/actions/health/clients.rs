@@ -7,8 +7,9 @@ use etcd_charm_ports::{clock, host, times};
 use etcd_charm_rules::decide::server::metrics;
 use etcd_charm_rules::world::World;
 
+use super::section::{Concern, Section};
 use crate::actions::cluster;
-use crate::actions::report::{Results, grouped};
+use crate::actions::report::grouped;
 
 /// How much of the end of etcd's log is read.
 const LOG_LINES: usize = 2000;
@@ -21,7 +22,7 @@ const OPEN_FILES_PERCENT: u64 = 80;
 /// What this unit's member shows of its clients.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
-    pub results: Results,
+    pub section: Section,
     /// The warning about open files, which explains a server that does not respond.
     pub exhaustion: Option<String>,
 }
@@ -33,15 +34,15 @@ pub(super) async fn look(world: &World) -> Clients {
     let (rejected, files, leases) = tokio::join!(rejected(), open_files(world), leases(world));
     let unknown = |error: anyhow::Error| format!("unknown: {error:#}");
     let exhaustion = files.as_ref().ok().and_then(|files| exhaustion(world, files));
-    let mut all = vec![
+    let all = [
         ("open-files", files.map_or_else(unknown, |files| format!("{} of {}", files.count, files.limit))),
         ("leases", leases.map_or_else(unknown, |count| count.to_string())),
     ];
-    match rejected {
-        Ok(clients) => all.extend(rejections(&clients)),
-        Err(error) => all.push(("rejected", unknown(error))),
-    }
-    Clients { results: grouped("clients", all), exhaustion }
+    let rejected = match rejected {
+        Ok(clients) => rejections(&clients),
+        Err(error) => Section::of(grouped("clients", [("rejected", unknown(error))])),
+    };
+    Clients { section: Section::of(grouped("clients", all)).join(rejected), exhaustion }
 }
 
 async fn rejected() -> Result<Vec<RejectedClient>> {
@@ -71,8 +72,8 @@ fn exhaustion(world: &World, files: &OpenFiles) -> Option<String> {
     ))
 }
 
-fn rejections(clients: &[RejectedClient]) -> Vec<(&'static str, String)> {
-    let Some(first) = clients.first() else { return Vec::new() };
+fn rejections(clients: &[RejectedClient]) -> Section {
+    let Some(first) = clients.first() else { return Section::default() };
     let describe = |client: &RejectedClient| {
         let age = times::lasting(clock::now_s().saturating_sub(client.last_s));
         format!("{}: {} (count: {}, last: {age} ago)", client.address, client.cause, client.count)
@@ -91,5 +92,6 @@ fn rejections(clients: &[RejectedClient]) -> Vec<(&'static str, String)> {
          credentials and restart it",
         first.address, first.cause
     );
-    vec![("rejected", lines.join("\n")), ("warning", warning)]
+    Section::of(grouped("clients", [("rejected", lines.join("\n"))]))
+        .warn("clients", Some(Concern::Measured(warning)))
 }

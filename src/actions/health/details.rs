@@ -7,12 +7,13 @@ use etcd_charm_rules::relations::port_trust::Anchor;
 use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::backups::BackupReport;
 
+use super::section::{Concern, Section};
 use crate::actions::backups::NO_STORE;
 use crate::actions::report::{Results, grouped};
 use crate::observe::{self, Local};
 
 /// The results that need no answer from Juju.
-pub(super) async fn of_machine(look: &Local) -> Results {
+pub(super) async fn of_machine(look: &Local) -> Section {
     let mut results = Results::new();
     if let Some(certificates) = &look.host.tls.certificates {
         let days = certificates.days_left(clock::now_s()).to_string();
@@ -28,21 +29,28 @@ pub(super) async fn of_machine(look: &Local) -> Results {
     results.extend(room(look));
     results.extend(grouped("backups", backups(look)));
     results.extend(grouped("access", access(look)));
-    results
+    Section::of(results)
+        .warn("exits", warnings::crashing(&look.host).map(Concern::Status))
+        .warn("room", warnings::disk_filling(&look.host).map(Concern::Status))
 }
 
 /// The results that depend on the options and the peer relation.
-pub(super) fn of_world(world: &World) -> Results {
+pub(super) fn of_world(world: &World) -> Section {
     let mut results = grouped("certificates", named_certificates(world));
-    results.extend(grouped("wal", wal(world)));
+    results.insert("wal.mib".to_owned(), (world.host.disk.room.log_bytes >> 20).to_string());
     results.extend(status::crash_advice(world).map(|advice| ("status.advice".to_owned(), advice)));
-    results.extend(by_role(world).map(|note| ("access.by-role".to_owned(), note)));
-    results
+    Section::of(results)
+        .warn("certificates", warnings::expiring_client(world).map(Concern::Status))
+        .warn("wal", checkup::large_wal(world).map(Concern::LargeWal))
 }
 
-/// The limits of `client_access=by_role`, if that is set.
-fn by_role(world: &World) -> Option<String> {
-    world.options.as_ref().ok().filter(|options| options.access.by_role)?;
+/// The limits of `client_access=by_role`, or that it is not set.
+pub(super) fn by_role(world: Option<&World>) -> String {
+    let Some(world) = world else { return "unknown: cannot query Juju".to_owned() };
+    let Ok(options) = &world.options else { return "unknown: an option is invalid".to_owned() };
+    if !options.access.by_role {
+        return "not in use".to_owned();
+    }
     let mut note =
         "with client_access=by_role, clients of the JSON gateway, such as Patroni, must log in with a \
         password"
@@ -50,10 +58,10 @@ fn by_role(world: &World) -> Option<String> {
     if world.etcd.versions.values().any(etcd::leaks_prefixes) {
         note += "; on this version of etcd, a client restricted to key prefixes can still watch other keys";
     }
-    Some(note)
+    note
 }
 
-/// When the named clients' certificates expire, and a warning about those that need renewal.
+/// When the named clients' certificates expire.
 fn named_certificates(world: &World) -> Vec<(&'static str, String)> {
     let mut certificates = expiry::all(world);
     certificates.retain(|certificate| !expiry::is_abandoned(&certificate.validity, world.now_s));
@@ -61,9 +69,7 @@ fn named_certificates(world: &World) -> Vec<(&'static str, String)> {
         return Vec::new();
     }
     let lines = Vec::from_iter(certificates.iter().map(|certificate| certificate.describe(world.now_s)));
-    let mut all = vec![("clients", lines.join("\n"))];
-    all.extend(checkup::client_certificates(world).map(|finding| ("warning", finding.to_string())));
-    all
+    vec![("clients", lines.join("\n"))]
 }
 
 /// How often systemd has restarted this unit's server since it was last started on purpose.
@@ -73,9 +79,7 @@ async fn exits(look: &Local) -> Vec<(&'static str, String)> {
         return Vec::new();
     }
     let last = observe::last_exit().await.map_or("unknown".to_owned(), |exit| exit.to_string());
-    let mut all = vec![("count", count.to_string()), ("last", last)];
-    all.extend(warnings::crashing(&look.host).map(|warning| ("warning", warning.to_string())));
-    all
+    vec![("count", count.to_string()), ("last", last)]
 }
 
 /// What is left on this unit's disks. A shortage does not fail the action, since the member still serves.
@@ -87,16 +91,7 @@ fn room(look: &Local) -> Results {
             results.insert(format!("room.{}.free-inodes", disk.role), inodes.to_string());
         }
     }
-    if let Some(warning) = warnings::disk_filling(&look.host) {
-        results.insert("room.warning".to_owned(), warning.to_string());
-    }
     results
-}
-
-fn wal(world: &World) -> Vec<(&'static str, String)> {
-    let mut all = vec![("mib", (world.host.disk.room.log_bytes >> 20).to_string())];
-    all.extend(checkup::large_wal(world).map(|finding| ("warning", finding.to_string())));
-    all
 }
 
 /// Their trouble does not fail the action, which is about the cluster.

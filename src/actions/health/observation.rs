@@ -16,27 +16,31 @@ use crate::observe::{self, Local};
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// Returns this machine and etcd, and updates the world to match. There is no world while Juju does not answer.
-pub(super) async fn look(mut seen: Option<&mut Seen>, tools: &Tools) -> Result<Local> {
-    let mut look = match &seen {
-        Some(seen) if seen.world.etcd.is_all_well() => local_part(seen),
-        _ => look_again(seen.as_deref_mut(), tools).await?,
-    };
-    let reads = reads(&look).await;
-    if let Membership::Unconfirmed { .. } = look.etcd.membership {
-        tokio::time::sleep(cluster::ELECTION).await;
-        look = look_again(seen.as_deref_mut(), tools).await?;
+pub(super) async fn look(seen: Option<&mut Seen>, tools: &Tools) -> Result<Local> {
+    let Some(seen) = seen else { return look_without_juju().await };
+    if !seen.world.etcd.is_all_well() {
+        // The reads only give the members time. They prove nothing, since any cluster may have served them.
+        reads(&local_part(seen)).await;
+        await_election(&seen.world.etcd).await;
+        seen.world = Box::pin(cluster::current_world(&seen.facts, tools)).await?;
     }
+    Ok(local_part(seen))
+}
+
+/// Without the databags, only this unit's member is asked for the quorum, so the others' reads count too.
+async fn look_without_juju() -> Result<Local> {
+    let first = observe::local().await?;
+    let reads = reads(&first).await;
+    await_election(&first.etcd).await;
+    let mut look = observe::local().await?;
     weigh(&mut look.etcd, &reads);
-    if let Some(seen) = seen {
-        seen.world.etcd = look.etcd.clone();
-    }
     Ok(look)
 }
 
-async fn look_again(seen: Option<&mut Seen>, tools: &Tools) -> Result<Local> {
-    let Some(seen) = seen else { return observe::local().await };
-    seen.world = Box::pin(cluster::current_world(&seen.facts, tools)).await?;
-    Ok(local_part(seen))
+async fn await_election(etcd: &Etcd) {
+    if matches!(etcd.membership, Membership::Unconfirmed { .. }) {
+        tokio::time::sleep(cluster::ELECTION).await;
+    }
 }
 
 fn local_part(seen: &Seen) -> Local {

@@ -10,8 +10,9 @@ use etcd_charm_rules::world::limits::SLOW_SYNC_MS;
 use etcd_charm_rules::world::{Host, Membership};
 use futures_util::future::join_all;
 
+use super::section::{Concern, Section};
 use crate::actions::cluster;
-use crate::actions::report::{Results, grouped};
+use crate::actions::report::grouped;
 use crate::observe::Local;
 
 /// How long to wait for a member's first sync.
@@ -33,11 +34,11 @@ struct Measured {
 }
 
 /// Measures all members that respond, at the same time.
-pub(super) async fn results(look: &Local, application: &str) -> Results {
+pub(super) async fn measure(look: &Local, application: &str) -> Section {
     let members = look.etcd.membership.last_known();
     let responding = members.iter().filter(|member| look.etcd.versions.contains_key(&member.id));
     let all = join_all(responding.map(|member| Measured::of(member, look, application))).await;
-    all.iter().flat_map(Measured::results).collect()
+    all.iter().map(Measured::section).fold(Section::default(), Section::join)
 }
 
 fn connect(member: &Member, host: &Host) -> Result<Client> {
@@ -73,7 +74,7 @@ impl Measured {
         Measured { name: cluster::name(member), sync, metrics, now_s: clock::now_s(), leading_unit }
     }
 
-    fn results(&self) -> Results {
+    fn section(&self) -> Section {
         let mut all = match &self.metrics {
             Ok(metrics) => vec![
                 ("uptime", times::lasting(self.now_s.saturating_sub(metrics.started_s))),
@@ -89,8 +90,8 @@ impl Measured {
             Some(Err(error)) => all.push(("sync-ms", format!("unknown: {error:#}"))),
             None => {}
         }
-        all.extend(self.warning().map(|warning| ("warning", warning)));
-        grouped(&format!("members.{}", self.name), all)
+        let group = format!("members.{}", self.name);
+        Section::of(grouped(&group, all)).warn(&group, self.warning().map(Concern::Measured))
     }
 
     /// A slow disk comes first, because it causes elections.
@@ -163,7 +164,9 @@ mod tests {
     fn elections_get_a_warning_only_if_they_are_frequent() {
         let after = |leader_changes| follower(ServerMetrics { leader_changes, ..ServerMetrics::default() });
         assert_eq!(after(7).warning(), None);
-        assert!(after(8).results()["members.etcd1.warning"].contains("leader change 8 times in 10 min"));
+        assert!(
+            after(8).section().results["members.etcd1.warning"].contains("leader change 8 times in 10 min")
+        );
         assert_eq!(Measured { now_s: times::DAY_S, ..after(8) }.warning(), None);
     }
 

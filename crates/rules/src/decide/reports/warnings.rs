@@ -126,7 +126,8 @@ fn is_full(w: &World) -> bool {
     w.etcd.alarms.known().is_some_and(|alarms| alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace))
 }
 
-fn expiring_client(w: &World) -> Option<Warning> {
+/// The warning about named clients whose certificates need renewal.
+pub fn expiring_client(w: &World) -> Option<Warning> {
     let first = access::expiry::due(w).first()?.describe(w.now_s);
     Some(Warning::ClientExpiring { first, finding: checkup::client_certificates(w)?.to_string() })
 }
