@@ -545,7 +545,8 @@ restart:
   description: |
     Restart this unit's member as soon as all other members are healthy, and wait until it has caught up. If you run the
     action on several units, they restart one at a time. In a cluster of one or two members, a restart interrupts
-    writes. A member that lags needs only a quorum of the others to be healthy.
+    writes. A member that lags needs only a quorum of the others to be healthy. If etcd is not running and the unit is
+    not paused, the action starts it.
   params:
     defrag:
       type: boolean

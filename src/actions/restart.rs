@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
 use super::cluster::{current_world, own_client};
-use super::pause::{TURN_MAX, in_turn, output};
+use super::pause::{TURN_MAX, come_back, in_turn, output};
 use super::report::Report;
 use crate::act::{self, StepError};
 
@@ -28,6 +28,9 @@ type Plan = fn(&World) -> Result<Step, String>;
 pub(super) async fn run(call: Call<'_>, seen: &Seen, given: &Parameters) -> Result<Report> {
     if given.defrag {
         return defragment(call, seen).await;
+    }
+    if pause_plan::needs_only_start(&seen.world) {
+        return come_back(call, &seen.world, "etcd was not running, and is not serving requests yet").await;
     }
     pause_plan::restart(&seen.world).map_err(Error::msg)?;
     restart(call, seen, pause_plan::restart, TURN_MAX).await

@@ -102,7 +102,7 @@ const NOTHING_INSTALLED: Rows = &[
 ];
 
 const STOPPED: Rows = &[
-    (&["health"], Failed("etcd is not running on this unit; the next hook will try this step: ")),
+    (&["health"], Failed("etcd is not running on this unit; to start it: juju run etcd/0 restart")),
     (&["snapshot"], NOT_RUNNING),
     (
         &["snapshot", "keys-version=v2"],
@@ -132,7 +132,10 @@ const STOPPED: Rows = &[
     (&["maintain"], NOT_RUNNING),
     (&["recover-quorum"], NOT_LOST),
     (&["recover-quorum", "confirm=true"], NOT_LOST),
-    (&["restart"], Failed("etcd is not running on this unit; to start it: juju run etcd/0 resume")),
+    (
+        &["restart", "defrag=true"],
+        Failed("etcd is not running on this unit; to start it: juju run etcd/0 restart"),
+    ),
     (&["pause"], Well),
     (&["resume"], Well),
     (&["remove-old-data", "confirm=true"], Well),
@@ -258,7 +261,8 @@ fn every_action_answers_on_a_cluster_in_trouble() {
     assert_eq!(files(&model), before);
     model.shell("etcd/0", "systemctl stop snap.etcd.etcd");
     let advice = model.failing_action("etcd/0", &["health"]);
-    model.paste(advice.split_once("to run a hook now: ").unwrap().1);
+    assert_eq!(model.shown("etcd/0"), format!("blocked {advice}"));
+    model.paste(advice.split_once("to start it: ").unwrap().1);
     model.settle(3);
 
     // etcd requires its members to have been connected for some seconds.

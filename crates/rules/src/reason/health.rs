@@ -74,6 +74,7 @@ reasons! {
     HealthActionFailed { why: String }
         Blocked: "The action health has failed: {why}",
         short: "The action health has failed: the cluster was unhealthy",
+        next: "follow its output",
         meaning: "The `health` action found a problem while this unit was active, and no other status \
             describes that problem.",
         remedy: "Read the action's output. The next hook, or a successful run of `health`, will update the \

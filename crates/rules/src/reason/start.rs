@@ -15,6 +15,12 @@ reasons! {
         meaning: "etcd could not be installed from the snap store or from the attached resource. The status \
             gives the cause.",
         remedy: "Fix the cause. The charm retries in every hook.";
+    Stopped { unit: UnitName = "etcd/0" }
+        Blocked: "etcd is not running on this unit; to start it: juju run {unit} restart",
+        short: "etcd is not running on this unit",
+        next: "run the restart action",
+        meaning: "The `health` action found etcd stopped, although the unit is not paused.",
+        remedy: "Run the command in the status, or wait for the next hook, which starts etcd too.";
     NoSource
         Blocked: "No source to install etcd from: set channel",
         meaning: "The `channel` option is unusable, and no snap is attached as a resource.",

@@ -99,6 +99,14 @@ fn why_no_return(w: &World) -> Option<String> {
     Some(format!("etcd may not start again: {why}; free some space first"))
 }
 
+/// Whether `restart` has nothing to stop. It then leaves the start to the runbook, which knows whether that is safe.
+pub fn needs_only_start(w: &World) -> bool {
+    w.host.server.service != Service::Running
+        && !w.event.is_leaving()
+        && !w.is_paused()
+        && why_not_now(w).is_none()
+}
+
 /// The step that restarts this unit's member, or why there is none. The step itself waits for the other members.
 pub fn restart(w: &World) -> Result<Step, String> {
     if w.event.is_leaving() {
@@ -116,7 +124,7 @@ pub fn restart(w: &World) -> Result<Step, String> {
 fn why_not_restart(w: &World) -> Option<String> {
     let (server, unit) = (&w.host.server, &w.unit);
     if server.service != Service::Running {
-        return Some(format!("etcd is not running on this unit; to start it: juju run {unit} resume"));
+        return Some(format!("etcd is not running on this unit; to start it: juju run {unit} restart"));
     }
     if let Some(paused) = w.awaited_pause()
         && !may_restart_beside_pause(w)

@@ -7,6 +7,7 @@ use etcd_charm_ports::juju::StatusKind;
 use super::{link_faults, status, warnings};
 use crate::decide::data::{deleted, ownership};
 use crate::decide::disasters::restoring;
+use crate::decide::members::pause_plan;
 use crate::decide::server::defragmentation;
 use crate::decide::wording::{sick_members, trouble};
 use crate::decide::{Next, advice};
@@ -42,7 +43,9 @@ impl Diagnosis {
         let (reason, pending) = match crate::decide::next(w) {
             Next::Done(reason) => (reason, None),
             Next::Wait(waiting) => (waiting.reason(), None),
-            Next::Do(step) => (deleted::status(w).unwrap_or_else(|| status::healthy(w)), Some(step)),
+            Next::Do(step) => {
+                (deleted::status(w).or_else(|| stopped(w)).unwrap_or_else(|| status::healthy(w)), Some(step))
+            }
         };
         let reason = status::alarm_first(w, with_sick_members(w, reason));
         let status = Some(reason).filter(|reason| reason.kind() != StatusKind::Active);
@@ -65,6 +68,10 @@ impl Diagnosis {
         }
         Diagnosis { status, problems, warnings: current_warnings(w) }
     }
+}
+
+fn stopped(w: &World) -> Option<Reason> {
+    pause_plan::needs_only_start(w).then(|| StartReason::Stopped { unit: w.unit.clone() }.into())
 }
 
 /// A hook that ends early may not mention the unhealthy members, which are why the action fails.
@@ -105,6 +112,7 @@ fn own_server(w: &World, pending: &Step) -> Option<Advice> {
             "etcd is running on this unit but is not responding: {says}; {}",
             advice::see_log(w)
         )),
+        OwnServer::Down if stopped(w).is_some() => None,
         OwnServer::Down => Some(Advice::from(format!(
             "etcd is not running on this unit; the next hook will try this step: {pending}; to run a hook now: \
              juju exec --unit {unit} hooks/update-status"

@@ -164,3 +164,13 @@ fn a_recovery_names_the_way_past_a_paused_machine_that_never_returns() {
     let refusal = recovery_plan::plan(&w, &Heard::default(), &consent).unwrap_err();
     assert!(!refusal.contains("paused"), "{refusal}");
 }
+
+#[test]
+fn restart_starts_a_stopped_member_unless_it_is_paused() {
+    let mut w = cluster(3);
+    assert!(!needs_only_start(&w));
+    w.host.server.service = Service::Stopped;
+    assert!(needs_only_start(&w));
+    w.host.server.is_paused = true;
+    assert!(!needs_only_start(&w));
+}
