@@ -16,6 +16,7 @@ use etcd_charm_ports::host::{Release, Releases, disk, files};
 use etcd_charm_ports::juju::Proxies;
 use etcd_charm_ports::process::{ProcessError, Run};
 use etcd_charm_rules::options::{Checksum, ReleaseSource, WantedRelease};
+use etcd_charm_rules::reason::DownloadFault;
 use etcd_charm_rules::world::room::SPARE_BYTES;
 
 /// What is taken from a tarball, and whether it is required: `etcdutl` was added in etcd 3.5.
@@ -59,9 +60,7 @@ pub async fn prepare(
     let Tarball { source, sum } = locate(wanted, upstream, proxies, incoming.path()).await?;
     match &source {
         ReleaseSource::File(path) => copy(path, &archive).with_context(|| format!("cannot copy {source}")),
-        ReleaseSource::Url(url) => {
-            download(url, proxies, &archive).await.with_context(|| format!("cannot download {source}"))
-        }
+        ReleaseSource::Url(url) => fetch(url, wanted, proxies, &archive).await,
     }?;
     check(&archive, &sum, wanted)?;
     if let Checksum::Sha1(_) = sum {
@@ -108,23 +107,36 @@ async fn locate(
     let name = format!("etcd-v{version}-linux-{}.tar.gz", architecture());
     let sum = match sum {
         Some(sum) => sum,
-        None => published_sum(&format!("{folder}/SHA256SUMS"), &name, proxies, &scratch.join("sums")).await?,
+        None => {
+            let url = format!("{folder}/SHA256SUMS");
+            let list = scratch.join("sums");
+            fetch(&url, wanted, proxies, &list).await?;
+            published_sum(&url, &name, &list)?
+        }
     };
     Ok(Tarball { source: ReleaseSource::Url(format!("{folder}/{name}")), sum })
 }
 
-/// The checksum of the file `name` in the list at `url`, which is in the format of `sha256sum`.
-async fn published_sum(url: &str, name: &str, proxies: &Proxies, into: &Path) -> Result<Checksum> {
-    if let Err(error) = download(url, proxies, into).await {
-        let hint = if error.to_string().contains(NOT_FOUND) {
-            "check the version"
-        } else {
-            "set the model's proxy settings, or set bin-source to the path of a tarball"
-        };
-        bail!("cannot download {url}: {error:#}; {hint}");
-    }
+/// Downloads one file of a release. The error has a [`DownloadFault`].
+async fn fetch(url: &str, wanted: &WantedRelease, proxies: &Proxies, into: &Path) -> Result<()> {
+    let Err(error) = download(url, proxies, into).await else { return Ok(()) };
+    // The source hides a password in its URL.
+    let attempt = format!("cannot download {}", ReleaseSource::Url(url.to_owned()));
+    let Some(CurlError(message)) = error.downcast_ref() else { return Err(error.context(attempt)) };
+    let fault = match wanted {
+        WantedRelease::Tarball { .. } => DownloadFault::Url,
+        WantedRelease::Upstream { version, .. } if message.contains(NOT_FOUND) => {
+            DownloadFault::UnknownVersion(version.clone())
+        }
+        WantedRelease::Upstream { version, .. } => DownloadFault::GitHub(version.clone()),
+    };
+    Err(anyhow::Error::new(fault).context(format!("{attempt}: {message}")))
+}
+
+/// The checksum of the file `name` in the list that was downloaded from `url`, which is in the format of `sha256sum`.
+fn published_sum(url: &str, name: &str, downloaded: &Path) -> Result<Checksum> {
     let mut list = Vec::new();
-    let read = File::open(into).and_then(|file| file.take(SUMS_BYTES_MAX).read_to_end(&mut list));
+    let read = File::open(downloaded).and_then(|file| file.take(SUMS_BYTES_MAX).read_to_end(&mut list));
     read.context("cannot read the downloaded checksums")?;
     for line in String::from_utf8_lossy(&list).lines() {
         if let Some((digits, file)) = line.split_once(' ')
@@ -154,6 +166,11 @@ fn copy(path: &Path, into: &Path) -> Result<()> {
     Ok(())
 }
 
+/// curl's message about a failed transfer.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct CurlError(String);
+
 /// Downloads a file of limited size.
 ///
 /// # Errors
@@ -168,7 +185,7 @@ pub async fn download(url: &str, proxies: &Proxies, into: &Path) -> Result<()> {
                 Err(ProcessError::Start { source, .. }) => bail!(source),
                 output => output?,
             };
-            ensure!(output.code == Some(0), "{}", output.stderr.trim());
+            ensure!(output.code == Some(0), CurlError(output.stderr.trim().to_owned()));
         },
         () = too_large(into) => bail!("it is larger than {} MiB", ARCHIVE_BYTES_MAX >> 20),
     }

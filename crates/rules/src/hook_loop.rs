@@ -169,6 +169,7 @@ impl HookLoop {
                 }
             }
             StepError::StoreUnreachable(_) => self.attempts.is_store_unreachable = true,
+            StepError::NotDownloaded(_, fault) => self.attempts.download_fault = Some(fault),
             StepError::Failed(_) => {}
         }
         self.abandon(step, why);

@@ -258,7 +258,9 @@ async fn a_version_is_installed_only_with_upstreams_checksum_or_the_operators() 
     };
     let refusal = async |version, sum| fetch(version, sum).await.unwrap_err();
 
-    assert!(refusal("3.5.16", None).await.ends_with("; check the version"));
+    for sum in [None, Checksum::parse(&"0".repeat(64))] {
+        assert!(refusal("3.5.16", sum).await.ends_with("there is no etcd release 3.5.16; check the version"));
+    }
     let (sum, wrong) = (publish("3.5.16"), "0".repeat(64));
     let others = format!("{wrong}  etcd-v3.5.16-darwin-amd64.zip\n{wrong}  {}.asc\n", name("3.5.16"));
     list("3.5.16", others.clone());

@@ -2,6 +2,7 @@
 
 use etcd_charm_ports::juju::UnitName;
 
+use super::Short;
 use super::table::reasons;
 use crate::remedy::Advice;
 
@@ -15,6 +16,15 @@ reasons! {
         meaning: "etcd could not be installed from the snap store or from the attached resource. The status \
             gives the cause.",
         remedy: "Fix the cause. The charm retries in every hook.";
+    NotDownloaded {
+        opening: &'static str = "Cannot install etcd", error: String = "cannot download …", summary: Short
+    }
+        Blocked: "{opening}: {error}; the next hook will retry",
+        short_from: summary.prefixed(&format!("{opening}: ")),
+        meaning: "The release in `bin-source` cannot be downloaded. If etcd is already installed, it keeps running, \
+            and the status begins with `bin-source`.",
+        remedy: "Correct the version or the URL, or set the model's `juju-https-proxy`. For a version, the proxy \
+            must admit both `github.com` and `release-assets.githubusercontent.com`.";
     Stopped { unit: UnitName = "etcd/0" }
         Blocked: "etcd is not running on this unit; to start it: juju run {unit} restart",
         short: "etcd is not running on this unit",

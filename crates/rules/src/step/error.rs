@@ -2,6 +2,7 @@
 
 use etcd_charm_ports::host::SnapError;
 
+use crate::reason::DownloadFault;
 use crate::world::comparison::Divergence;
 use crate::world::consistency::DATA_DIFFERS;
 
@@ -17,6 +18,9 @@ pub enum StepError {
     /// It failed because the snap store cannot be reached.
     #[error("{0}")]
     StoreUnreachable(String),
+    /// It failed because a release cannot be downloaded.
+    #[error("{0}")]
+    NotDownloaded(String, DownloadFault),
     /// The comparison before a planned change has found a difference that prevents the change.
     #[error("{DATA_DIFFERS}")]
     Diverged(Divergence),
@@ -25,6 +29,9 @@ pub enum StepError {
 impl From<anyhow::Error> for StepError {
     fn from(error: anyhow::Error) -> StepError {
         let message = format!("{error:#}");
+        if let Some(fault) = error.downcast_ref::<DownloadFault>() {
+            return StepError::NotDownloaded(message, fault.clone());
+        }
         match error.downcast_ref() {
             Some(SnapError::StoreUnreachable(_)) => StepError::StoreUnreachable(message),
             _ => StepError::Failed(message),

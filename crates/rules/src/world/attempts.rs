@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use etcd_charm_ports::etcd::{Member, MemberId};
 
 use super::comparison::Divergence;
+use crate::reason::DownloadFault;
 use crate::step::StepKind;
 
 /// Steps of this run, by their kind.
@@ -16,6 +17,8 @@ pub struct Attempts {
     pub failed: BTreeMap<StepKind, String>,
     /// A step has failed because the snap store cannot be reached.
     pub is_store_unreachable: bool,
+    /// Why a release could not be downloaded.
+    pub download_fault: Option<DownloadFault>,
     /// The difference that a comparison has found in this run. etcd cannot record it under an alarm.
     pub finding: Option<Divergence>,
     /// Refused only temporarily the last time they were tried.

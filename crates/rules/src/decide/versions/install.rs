@@ -79,6 +79,9 @@ fn restart_rules(w: &World) -> Option<Next> {
 
 /// Why nothing was installed in this run, if it was tried.
 fn failure(w: &World) -> Option<Next> {
+    if let Some(reason) = release::failed_download(w, "Cannot install etcd") {
+        return Some(Next::Done(reason));
+    }
     let error = w.attempts.first_failure(&[StepKind::InstallSnap, StepKind::PrepareRelease])?;
     // Downloads fail if a proxy is required and none is configured.
     let has_proxy = w.proxies.http.is_some()

@@ -13,7 +13,7 @@ use super::{v2_cleanup, version_skew};
 use crate::decide::server::service;
 use crate::decide::{Next, wording};
 use crate::options::{Options, WantedRelease};
-use crate::reason::{Reason, VersionReason};
+use crate::reason::{Reason, StartReason, VersionReason};
 use crate::relations::refusal::Refusal;
 use crate::remedy::Remedy;
 use crate::state::installation::Installation;
@@ -192,7 +192,14 @@ fn failure(w: &World) -> Option<Reason> {
         );
     }
     let steps = [StepKind::PrepareRelease, StepKind::WriteReleaseUnit, StepKind::SwitchRelease];
-    wording::given_up(w, "bin-source", &steps)
+    failed_download(w, "bin-source").or_else(|| wording::given_up(w, "bin-source", &steps))
+}
+
+/// The status if this run could not download the release. It begins with `opening`.
+pub(super) fn failed_download(w: &World, opening: &'static str) -> Option<Reason> {
+    let error = w.attempts.failed(StepKind::PrepareRelease)?.to_owned();
+    let summary = w.attempts.download_fault.as_ref()?.short();
+    Some(StartReason::NotDownloaded { opening, error, summary }.into())
 }
 
 #[cfg(test)]
@@ -484,5 +491,24 @@ mod tests {
                 "{answer:?}"
             );
         }
+    }
+
+    #[test]
+    fn the_table_names_the_cause_of_a_failed_download() {
+        use crate::reason::DownloadFault;
+        let mut w = wants(OTHER, &[]);
+        w.attempts.failed.insert(StepKind::PrepareRelease, "cannot download; check it ".repeat(9));
+        converge_files(&mut w);
+        w.attempts.download_fault = Some(DownloadFault::UnknownVersion("3.6.61".parse().unwrap()));
+        assert_eq!(
+            done(next(&w)).summary.unwrap(),
+            "bin-source: there is no etcd release 3.6.61; correct bin-source"
+        );
+        w.host.software.releases.current = None;
+        w.attempts.download_fault = Some(DownloadFault::GitHub("3.6.16".parse().unwrap()));
+        assert_eq!(
+            done(next(&w)).summary.unwrap(),
+            "Cannot install etcd: cannot download etcd 3.6.16 from GitHub; check the proxy"
+        );
     }
 }

@@ -246,6 +246,7 @@ pub(super) const FOUND: [Twist; 60] = [
     twist("nothing to install from", |w| {
         w.host.software.source = None;
         w.attempts.is_store_unreachable = true;
+        w.attempts.download_fault = Some(crate::reason::DownloadFault::Url);
     }),
     twist("this run has found a difference", |w| {
         w.attempts.finding = Some(Divergence::Odd([MemberId(1)].into()));
