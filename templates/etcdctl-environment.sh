@@ -18,6 +18,8 @@ if [ "$(id -u)" = 0 ]; then
                 --key | --key=*) unset ETCDCTL_KEY ;;
             esac
         done
+        # The members are reached directly, whatever proxy the shell has.
+        unset http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY
         exec {etcdctl} "$@"
     )
     # Scripts inherit the variables, so they need the function too.

@@ -61,6 +61,8 @@ fn the_members_are_up_and_know_each_other(model: &Model, kind: Kind) {
         members["members"].as_array().unwrap().iter().map(|m| m["name"].as_str().unwrap()).collect();
     names.sort_unstable();
     assert_eq!(names, ["etcd0", "etcd1", "etcd2"]);
+    let proxy = "export https_proxy=http://127.0.0.1:9 no_proxy=127.0.0.1; unset HTTPS_PROXY NO_PROXY";
+    model.shell("etcd/0", &format!("{proxy}; . /etc/profile.d/etcd.sh; etcdctl endpoint health --cluster"));
     let complaint =
         ". /etc/profile.d/etcd.sh; etcdctl get nothing 2>&1 | grep 'unrecognized environment' || true";
     assert_eq!(

@@ -12,10 +12,12 @@ use time::format_description::well_known::Rfc3339;
 const REJECTED: [&str; 2] = ["rejected connection", "rejected connection on client endpoint"];
 /// Parts of Go's errors, each with its cause; the first match counts. Connections that end before any certificate is
 /// judged are left out, because port scans and health probes look the same.
-const CAUSES: [(&str, &str); 8] = [
+const CAUSES: [(&str, &str); 9] = [
     ("remote error: tls: bad certificate", DISTRUSTS_SERVER),
     ("remote error: tls: unknown certificate", DISTRUSTS_SERVER),
     ("remote error: tls: expired certificate", DISTRUSTS_SERVER),
+    // With TLS 1.3, OpenSSL sends its alert unencrypted, and Go fails to decrypt it.
+    ("local error: tls: bad record MAC", DISTRUSTS_SERVER),
     ("x509: certificate signed by unknown authority", "its certificate is from an unknown authority"),
     ("x509: certificate has expired or is not yet valid", "its certificate has expired or is not valid yet"),
     ("x509: certificate specifies an incompatible key usage", "its certificate is not a client certificate"),
@@ -124,5 +126,11 @@ mod tests {
             assert_eq!(rejected_clients(&journal, NOON_S), []);
             assert_eq!(last_peer_error(&journal, NOON_S), None);
         }
+    }
+
+    #[test]
+    fn an_openssl_client_that_distrusts_the_server_is_reported() {
+        let journal = line("12:00:01Z", "10.0.0.7:2", "local error: tls: bad record MAC");
+        assert_eq!(rejected_clients(&journal, NOON_S)[0].cause, DISTRUSTS_SERVER);
     }
 }
