@@ -38,11 +38,7 @@ pub(super) async fn pause(call: Call<'_>, seen: &Seen, given: &Parameters) -> Re
         }
         stopped?;
     }
-    Ok(output(format!(
-        "{} is paused; to start it again: juju run {} resume",
-        world.member_name(),
-        world.unit
-    )))
+    Ok(output(format!("{} is paused; to start it again: juju run {} resume", world.unit, world.unit)))
 }
 
 async fn stop(call: Call<'_>, seen: &Seen, is_forced: bool) -> Result<()> {
@@ -95,7 +91,7 @@ pub(super) async fn come_back(call: Call<'_>, world: &World, failure: &str) -> R
         let why = match pause_plan::progress(&now) {
             // A member answers a linearizable read only once it has applied all earlier writes.
             Return::Votes => match own_client(&now.host, now.cluster()).await {
-                Ok(_) => return Ok(output(format!("{} has caught up", now.member_name()))),
+                Ok(_) => return Ok(output(format!("{} has caught up", now.unit))),
                 Err(error) => format!("catching up: {error}"),
             },
             Return::UnderWay(why) => why,

@@ -175,6 +175,7 @@ fn surveyed(world: &World, heard: &Heard, without: &BTreeSet<UnitName>) -> Resul
         }
     }
     results.extend(survey.best(without).map(|best| ("best".to_owned(), best.member_name())));
+    results.extend(survey.best(without).map(|best| ("best-unit".to_owned(), best.to_string())));
     results
 }
 

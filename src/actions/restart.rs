@@ -76,7 +76,7 @@ async fn restart(call: Call<'_>, seen: &Seen, plan: Plan, timeout: Duration) -> 
     // After a failure this also releases the lock.
     call.tell_what_stands_now().await;
     match restarted {
-        Ok(()) => Ok(output(format!("{} has restarted and caught up", seen.world.member_name()))),
+        Ok(()) => Ok(output(format!("{} has restarted and caught up", seen.world.unit))),
         Err(StepError::Retry(why)) => {
             bail!("etcd was not restarted: {why}; retry once all units are active")
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::etcd::{self, Share, Usage};
+use etcd_charm_ports::host::disk::human;
 use etcd_charm_rules::world::Host;
 
 const ENTRIES_SHOWN: usize = 10;
@@ -54,7 +55,7 @@ fn lines(entries: &[(String, Share)], counted: &str, usage: &Usage) -> Vec<Strin
     let mut lines = Vec::new();
     for (name, Share { bytes, records }) in entries {
         let name = if name.is_empty() { "(no prefix)" } else { name };
-        lines.push(format!("{name}: {}, {counted}: {records}", size(*bytes)));
+        lines.push(format!("{name}: {}, {counted}: {records}", human(*bytes)));
     }
     if let Some(error) = &usage.cut_short {
         let when =
@@ -64,9 +65,4 @@ fn lines(entries: &[(String, Share)], counted: &str, usage: &Usage) -> Vec<Strin
         ));
     }
     if lines.is_empty() { vec!["none".to_owned()] } else { lines }
-}
-
-fn size(bytes: u64) -> String {
-    let kib = bytes as f64 / 1024.0;
-    if kib < 100.0 { format!("{kib:.1} KiB") } else { format!("{:.1} MiB", kib / 1024.0) }
 }

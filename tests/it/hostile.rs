@@ -222,7 +222,7 @@ const ONE_CUT_OFF: End = Failed("cannot defragment now: etcd1 is not responding:
 
 const PEER_CUT_OFF: Rows = &[
     (&["pause"], Failed("the cluster cannot spare this member: ")),
-    (&["health"], Failed("UnHealthy with 3 known peers: etcd1 (")),
+    (&["health"], Failed("UnHealthy with 3 known peers: etcd/1 (")),
     (&["snapshot"], Well),
     (&["package-client-credentials"], Well),
     (&["compact"], Well),

@@ -63,7 +63,7 @@ fn screen(model: &Model, unit: &str) -> String {
     let output = model.attempt(&["run", "--wait=5m", unit, "health"]);
     let printed = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
     // The warnings about slow disks and elections depend on the test host's load.
-    let from_load = Regex::new(r"^warning: etcd\d+ (takes|has taken|has seen) ").unwrap();
+    let from_load = Regex::new(r"^warning: etcd/\d+ (takes|has taken|has seen) ").unwrap();
     for logged in Regex::new(r"(?m)^\d\d:\d\d:\d\d (.*\n)").unwrap().captures_iter(&printed) {
         if !from_load.is_match(&logged[1]) {
             screen += &logged[1];

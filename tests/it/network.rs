@@ -88,7 +88,7 @@ fn a_firewall_for_new_connections_is_found_before_a_stop(model: &Model) {
     drop_packets(model, "etcd/1", syn_ack);
     assert!(links(model, "etcd/0").contains("cannot open a connection to the peer port of etcd/1"));
     let refusal = model.failing_action("etcd/0", &["pause"]);
-    assert!(refusal.contains("would be unable to reconnect, because port 2380 of etcd1 "), "{refusal}");
+    assert!(refusal.contains("would be unable to reconnect, because port 2380 of etcd/1 "), "{refusal}");
     repair(model, &["etcd/1".to_owned()]);
 }
 

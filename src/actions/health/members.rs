@@ -11,7 +11,7 @@ use crate::actions::cluster;
 use crate::actions::report::{Results, grouped};
 use crate::observe::{self, Local};
 
-const HEADINGS: [&str; 7] = ["Unit", "State", "Role", "Version", "In use", "On disk", "Quota used"];
+const HEADINGS: [&str; 7] = ["Unit", "State", "Raft role", "Version", "In use", "On disk", "Quota used"];
 const UNKNOWN: &str = "-";
 
 /// What one member has answered.

@@ -29,8 +29,10 @@ struct Measured {
     sync: Option<Result<SyncTime>>,
     metrics: Result<ServerMetrics>,
     now_s: u64,
-    /// The member's unit, if the member is the raft leader and another could take over.
-    leading_unit: Option<String>,
+    /// The member's unit, if its name shows that.
+    unit: Option<String>,
+    /// The member is the raft leader, and another could take over.
+    leads_others: bool,
 }
 
 /// Measures all members that respond, at the same time.
@@ -69,9 +71,9 @@ impl Measured {
         );
         let voters = look.etcd.membership.last_known().iter().filter(|member| !member.learner);
         let leads_others = look.etcd.raft_leader == Some(member.id) && voters.count() > 1;
-        let number = member.name.strip_prefix(application).filter(|_| leads_others);
-        let leading_unit = number.map(|number| format!("{application}/{number}"));
-        Measured { name: cluster::name(member), sync, metrics, now_s: clock::now_s(), leading_unit }
+        let number = member.name.strip_prefix(application);
+        let unit = number.map(|number| format!("{application}/{number}"));
+        Measured { name: cluster::name(member), sync, metrics, now_s: clock::now_s(), unit, leads_others }
     }
 
     fn section(&self) -> Section {
@@ -94,13 +96,17 @@ impl Measured {
         Section::of(grouped(&group, all)).warn(&group, self.warning().map(Concern::Measured))
     }
 
+    fn subject(&self) -> &str {
+        self.unit.as_ref().unwrap_or(&self.name)
+    }
+
     /// A slow disk comes first, because it causes elections.
     fn warning(&self) -> Option<String> {
         let Some(problem) = self.slow_disk().or_else(|| self.stalling_disk()) else {
             return self.frequent_elections();
         };
-        let mut warning = format!("{} {problem}: check its disk", self.name);
-        if let Some(unit) = &self.leading_unit {
+        let mut warning = format!("{} {problem}: check its disk", self.subject());
+        if let Some(unit) = self.unit.as_ref().filter(|_| self.leads_others) {
             warning += &format!(
                 "; it is the raft leader, which slows down all writes; to move the leadership: juju run {unit} \
                  restart --wait=10m"
@@ -126,7 +132,7 @@ impl Measured {
         let rate = self.high_rate(self.metrics.as_ref().ok()?.leader_changes, LEADER_CHANGES_MIN)?;
         Some(format!(
             "{} has seen the raft leader change {rate}: check the members' disks, CPU load and network",
-            self.name
+            self.subject()
         ))
     }
 
@@ -144,7 +150,14 @@ mod tests {
 
     /// A follower that started ten minutes ago.
     fn follower(metrics: ServerMetrics) -> Measured {
-        Measured { name: "etcd1".into(), sync: None, metrics: Ok(metrics), now_s: 600, leading_unit: None }
+        Measured {
+            name: "etcd1".into(),
+            sync: None,
+            metrics: Ok(metrics),
+            now_s: 600,
+            unit: Some("etcd/1".into()),
+            leads_others: false,
+        }
     }
 
     #[test]
@@ -155,7 +168,7 @@ mod tests {
         let slow = warning(Ok(SyncTime::Mean(Duration::from_millis(200)))).unwrap();
         assert_eq!(
             slow,
-            "etcd1 takes 200.0 ms to sync to disk, but etcd recommends under 10 ms: check its disk"
+            "etcd/1 takes 200.0 ms to sync to disk, but etcd recommends under 10 ms: check its disk"
         );
         assert!(warning(Ok(SyncTime::NoneWithin(PATIENCE))).unwrap().contains(" over 10000 ms "));
     }
@@ -174,7 +187,7 @@ mod tests {
     fn a_raft_leader_whose_disk_stalls_is_told_how_to_step_down() {
         let mut member = follower(ServerMetrics { slow_syncs: 3, ..ServerMetrics::default() });
         assert!(member.warning().unwrap().ends_with("3 times in 10 min: check its disk"));
-        member.leading_unit = Some("etcd/1".into());
+        member.leads_others = true;
         assert!(member.warning().unwrap().ends_with("juju run etcd/1 restart --wait=10m"));
     }
 }

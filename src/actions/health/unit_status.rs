@@ -129,7 +129,7 @@ mod tests {
         assert_eq!(status.news(&Diagnosis::of(&world, None)), None);
         world.etcd.health.insert(three()[2].id, Health::Unhealthy("unreachable".into()));
         let diagnosis = Diagnosis::of(&world, None);
-        assert!(status.news(&diagnosis).unwrap().starts_with("UnHealthy with 3 known peers: etcd2 "));
+        assert!(status.news(&diagnosis).unwrap().starts_with("UnHealthy with 3 known peers: etcd/2 "));
         assert_eq!(set_by_hook(&world, diagnosis.status.as_ref().unwrap()).news(&diagnosis), None);
     }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use etcd_charm_ports::host::disk::human;
+use etcd_charm_ports::host::disk::du_style;
 use etcd_charm_ports::host::{Written, files};
 use etcd_charm_ports::juju::{Tools, UnitName};
 
@@ -61,7 +61,7 @@ pub(super) fn archive_results(unit: &UnitName, path: &Path, bytes: u64, sha256: 
     let source = shlex::try_quote(&source).unwrap_or_default();
     Results::from([
         ("snapshot.path".to_owned(), path.to_string()),
-        ("snapshot.size".to_owned(), human(bytes)),
+        ("snapshot.size".to_owned(), du_style(bytes)),
         ("snapshot.size-bytes".to_owned(), bytes.to_string()),
         ("snapshot.sha256".to_owned(), sha256),
         ("copy.cmd".to_owned(), format!("juju scp {source} .")),

@@ -91,8 +91,21 @@ pub fn is_one_mount(one: impl AsRef<Path>, other: impl AsRef<Path>) -> Result<bo
     Ok(answer != Err(Errno::XDEV) && is_same(one, other)?)
 }
 
-/// In the format of `du -h`, as the earlier charm showed it: `68K`, `1.3G`, rounded up.
+/// A size in text for people: `68 KiB`, `1.3 GiB`.
 pub fn human(bytes: u64) -> String {
+    let mut size = bytes as f64 / 1024.0;
+    let mut unit = "KiB";
+    for larger in ["MiB", "GiB", "TiB"] {
+        if size.round() >= 1024.0 {
+            size /= 1024.0;
+            unit = larger;
+        }
+    }
+    if size < 9.95 { format!("{size:.1} {unit}") } else { format!("{size:.0} {unit}") }
+}
+
+/// In the format of `du -h`, as the earlier charm showed it: `68K`, `1.3G`, rounded up.
+pub fn du_style(bytes: u64) -> String {
     let mut unit = 1024;
     for suffix in ["K", "M", "G"] {
         let tenths = (bytes * 10).div_ceil(unit);
@@ -126,7 +139,7 @@ mod tests {
             (3 << 40, "3T"),
         ];
         for (bytes, text) in cases {
-            assert_eq!(human(bytes), text, "{bytes}");
+            assert_eq!(du_style(bytes), text, "{bytes}");
         }
     }
 
@@ -155,5 +168,11 @@ mod tests {
             "100 inodes are needed in /srv, but only 99 are free"
         );
         assert_eq!(with(free("/proc").unwrap().inodes), None, "it does not count its inodes");
+    }
+
+    #[test]
+    fn sizes_for_people_have_the_largest_unit_that_fits() {
+        let sizes = [0, 264 << 10, (1 << 20) - 1, 154 << 20, 1300 << 20];
+        assert_eq!(sizes.map(human), ["0.0 KiB", "264 KiB", "1.0 MiB", "154 MiB", "1.3 GiB"]);
     }
 }

@@ -347,7 +347,7 @@ pub(super) fn closed_peer_port(w: &World) -> Option<Reason> {
         let remedy = what_to_check(w, &member.name, &unit_of(w, member));
         Some(
             HealthReason::PeerPortClosed {
-                who: name_and_address(member),
+                who: name_and_address(w, member),
                 ports: contact.to_string(),
                 remedy,
             }

@@ -103,5 +103,5 @@ pub(crate) fn who_does_not(w: &World, does: impl Fn(&Peer) -> bool) -> Option<St
     }
     // A unit that is about to become a member counts too, once it has its certificates.
     let mut joining = w.peers.existing().filter(|(_, peer)| may_have_certificates(peer));
-    joining.find(|(_, peer)| !does(peer)).map(|(unit, _)| unit.member_name())
+    joining.find(|(_, peer)| !does(peer)).map(|(unit, _)| unit.to_string())
 }

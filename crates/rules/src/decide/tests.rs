@@ -225,7 +225,7 @@ fn a_unit_waits_until_a_departing_member_is_removed() {
     let mut w = settled(1, &three());
     w.peers.leaving = ["etcd/0".parse().unwrap()].into();
     let Next::Wait(Waiting::Departure(reason)) = next(&w) else { panic!("nobody waits for it") };
-    assert_eq!(reason.status().to_string(), "waiting etcd0 is leaving the cluster");
+    assert_eq!(reason.status().to_string(), "waiting etcd/0 is leaving the cluster");
     w.etcd.membership = Membership::Confirmed(three()[1..].to_vec());
     assert_eq!(done(next(&w)).to_string(), "active Healthy with 2 known peers");
 }
@@ -418,7 +418,7 @@ fn without_its_authority_etcd_keeps_running_and_the_status_says_so() {
 fn an_unhealthy_member_is_reported_with_its_address() {
     let mut w = settled(0, &three());
     w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
-    let told = "blocked UnHealthy with 3 known peers: etcd2 (10.0.0.3) unreachable; check that machine; if it is lost for good, run juju remove-unit --force etcd/2";
+    let told = "blocked UnHealthy with 3 known peers: etcd/2 (10.0.0.3) unreachable; check that machine; if it is lost for good, run juju remove-unit --force etcd/2";
     assert_eq!(done(next(&w)).to_string(), told);
 }
 

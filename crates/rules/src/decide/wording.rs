@@ -87,7 +87,7 @@ pub(super) fn with_closed_ports(w: &World, cause: &str) -> String {
     for (unit, _) in w.peers.existing().filter(|(_, peer)| peer.record.was_member()) {
         let name = unit.member_name();
         if let Some(contact) = w.contact(&name).filter(|it| !it.are_both(PortAnswer::Open)) {
-            text += &format!("; {name} at {} ({contact})", host_of(&contact.target.client));
+            text += &format!("; {unit} at {} ({contact})", host_of(&contact.target.client));
         }
     }
     text
@@ -132,10 +132,10 @@ fn sick_without_unit<'a>(w: &World, members: &'a [Member]) -> Option<&'a Member>
         .filter(|_| w.peers.expected.is_none())
 }
 
-/// `etcd2 (10.0.0.3) unreachable, …`. Learners are still joining and not counted as unhealthy; departing
+/// `etcd/2 (10.0.0.3) unreachable, …`. Learners are still joining and not counted as unhealthy; departing
 /// members are reported once everything else is healthy.
 pub(super) fn list_of_sick(w: &World, members: &[Member]) -> String {
-    let told = sick_voters(w, members).map(|(member, why)| format!("{} {why}", name_and_address(member)));
+    let told = sick_voters(w, members).map(|(member, why)| format!("{} {why}", name_and_address(w, member)));
     joined(BTreeSet::from_iter(told), ", ")
 }
 

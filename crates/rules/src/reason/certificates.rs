@@ -108,12 +108,12 @@ reasons! {
             replaced.",
         remedy: "Follow the status. See [what to do about a revoked \
             certificate](../how-to/certificates.md#when-the-provider-revokes-a-certificate).";
-    AwaitsTrust { name: String = "etcd1" }
+    AwaitsTrust { name: String = "etcd/1" }
         Waiting: "Changing the CA: waiting until {name} trusts the new CA",
         meaning: "A CA rotation is in its first phase. There are three phases: all members trust the new CA, \
             all members use it, and the old CA is removed.",
         remedy: "No action is needed, unless the named unit is down. In that case, start it or remove it.";
-    AwaitsUse { name: String = "etcd1" }
+    AwaitsUse { name: String = "etcd/1" }
         Waiting: "Changing the CA: waiting until {name} uses the new CA",
         meaning: "A CA rotation is in its second phase. All members trust the new CA, but the named member \
             has not switched to its new certificate yet.",

@@ -14,7 +14,7 @@ reasons! {
 
     Sick {
         known: KnownPeers = "3 known peers",
-        sick: String = "etcd2 (10.0.0.3) unreachable (ports 2379 and 2380: no response)", remedy: Advice,
+        sick: String = "etcd/2 (10.0.0.3) unreachable (ports 2379 and 2380: no response)", remedy: Advice,
         summary: Short
     }
         Blocked: "UnHealthy with {known}: {sick}; {remedy}",
@@ -32,7 +32,7 @@ reasons! {
             are serving.",
         remedy: "No action is needed. If the member does not return in time, the status changes to `UnHealthy`.";
     PeerPortClosed {
-        who: String = "etcd0 (10.0.0.1)", ports: String = "port 2379: open, port 2380: no response", remedy: Advice
+        who: String = "etcd/0 (10.0.0.1)", ports: String = "port 2379: open, port 2380: no response", remedy: Advice
     }
         Blocked: "Cannot reach the peer port of {who}: {ports}; {remedy}",
         short: "Cannot reach the peer port of {who}" | "Cannot reach the peer port of another member",
@@ -42,7 +42,7 @@ reasons! {
         remedy: "Open `management_port` between all units, in both directions. If a certificate is rejected, \
             check the machines' clocks and the other unit's status.";
     SickWithoutUnit {
-        known: KnownPeers = "3 known peers", sick: String = "etcd2 (10.0.0.3) unreachable",
+        known: KnownPeers = "3 known peers", sick: String = "etcd/2 (10.0.0.3) unreachable",
         name: String = "etcd2", id: MemberId
     }
         Blocked: "UnHealthy with {known}: {sick}; Juju lists no unit for {name} and goal-state fails (see \

@@ -42,14 +42,14 @@ reasons! {
         meaning: "The named unit may already have started a cluster, so no other unit will start one until \
             that unit has been removed.",
         remedy: "No action is needed. If that unit's machine is lost, run the command in the status.";
-    AwaitsTurn { who: String = "etcd1" }
+    AwaitsTurn { who: String = "etcd/1" }
         Waiting: "Joining: waiting until {who} has joined",
         meaning: "Units join one at a time. If the status shows an address, as in `etcd/4 (10.0.0.9)`, that \
             unit has asked to join but its etcd has not started yet. After a minute it loses its turn, and \
             joins later.",
         remedy: "No action is needed. If the status persists, check that unit's status, and remove it if it \
             is lost.";
-    AwaitsSickLearner { who: String = "etcd1 (10.0.0.2)", why: String = "unreachable", remedy: Advice }
+    AwaitsSickLearner { who: String = "etcd/1 (10.0.0.2)", why: String = "unreachable", remedy: Advice }
         Waiting: "Joining: another unit joins first: {who} {why}; {remedy}",
         short: "Joining: another unit joins first, but {who} is unhealthy"
             | "Joining: another unit joins first, but is unhealthy",
@@ -79,7 +79,7 @@ reasons! {
             cluster. It stays stopped and keeps its data until the restored cluster responds.",
         remedy: "No action is needed. If the unit that ran the restore is permanently lost, run `restore` on \
             the leader again.";
-    AddressTaken { who: String = "etcd1" }
+    AddressTaken { who: String = "etcd/1" }
         Waiting: "Joining: the cluster has {who} at this unit's address: give that unit its own address, or \
             remove it",
         short: "Joining: the cluster has {who} at this unit's address",
@@ -116,12 +116,12 @@ reasons! {
         short: "Joining: the cluster is unreachable, or has not accepted this member yet",
         meaning: "The cluster is not responding, or does not accept this member yet.",
         remedy: "See the cause in the status.";
-    OtherLeaves { name: String = "etcd1" }
+    OtherLeaves { name: String = "etcd/1" }
         Waiting: "{name} is leaving the cluster",
         meaning: "The named unit is being removed.",
         remedy: "No action is needed.";
     OtherCannotLeave {
-        who: String = "etcd2 (10.0.0.3)", why: String = "unreachable", remedy: Advice
+        who: String = "etcd/2 (10.0.0.3)", why: String = "unreachable", remedy: Advice
     }
         Blocked: "{who} {why} and being removed; {remedy}",
         short: "{who} is unhealthy and being removed" | "A member is unhealthy and being removed",

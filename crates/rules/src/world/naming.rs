@@ -5,18 +5,18 @@ use etcd_charm_ports::juju::UnitName;
 
 use super::{Peer, World};
 
-/// `etcd2 (10.0.0.3)`
-pub fn name_and_address(member: &Member) -> String {
+/// `etcd/2 (10.0.0.3)`
+pub fn name_and_address(w: &World, member: &Member) -> String {
     let url = member.client_urls.first().or(member.peer_urls.first());
     let address = url.map_or("", |url| host_of(url));
-    let name = if member.is_started() { member.name.clone() } else { member.id.to_string() };
+    let name = if member.is_started() { called(w, member) } else { member.id.to_string() };
     format!("{name} ({address})")
 }
 
-/// `etcd2`; for a member that has not started, the unit at its address: `etcd/2 (10.0.0.3)`.
+/// `etcd/2`; for a member that has not started, the unit at its address: `etcd/2 (10.0.0.3)`.
 pub fn called(w: &World, member: &Member) -> String {
     if member.is_started() {
-        return member.name.clone();
+        return unit_by_name(w, member).map_or_else(|| member.name.clone(), |unit| unit.to_string());
     }
     let unit = w.peers.visible().find(|(_, peer)| is_at_unit(member, peer));
     let at = member.peer_urls.first().map_or("", |url| host_of(url));
@@ -34,10 +34,14 @@ pub fn unit_or_name(w: &World, member: &Member) -> String {
 }
 
 fn known_unit(w: &World, member: &Member) -> Option<UnitName> {
-    let number = member.name.strip_prefix(w.unit.application()).and_then(|number| number.parse().ok());
     let at_address =
         || w.peers.visible().find(|(_, peer)| is_at_unit(member, peer)).map(|(unit, _)| unit.clone());
-    number.map(|number| w.unit.sibling(number)).or_else(at_address)
+    unit_by_name(w, member).or_else(at_address)
+}
+
+fn unit_by_name(w: &World, member: &Member) -> Option<UnitName> {
+    let number = member.name.strip_prefix(w.unit.application())?.parse().ok()?;
+    Some(w.unit.sibling(number))
 }
 
 /// A member that has not started has no name yet and is identified by its unit's address.

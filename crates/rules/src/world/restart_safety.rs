@@ -77,7 +77,7 @@ pub fn why_not_restart(w: &World) -> Option<String> {
     let own = w.own_status()?.member;
     let mut others = w.members()?.iter().filter(|member| member.id != own);
     let unhealthy = others.find_map(|member| {
-        let name = if member.is_started() { name_and_address(member) } else { called(w, member) };
+        let name = if member.is_started() { name_and_address(w, member) } else { called(w, member) };
         Some(format!("{name} {}", w.why_unhealthy(member.id)?))
     });
     // A cluster of two loses its quorum with every restart.
@@ -96,7 +96,7 @@ pub fn why_no_reconnect(w: &World) -> Option<String> {
     let ClosedPeerPort { member, port } = closed.first()?;
     Some(format!(
         "this member would be unable to reconnect, because port {port} of {} is blocked",
-        name_and_address(member)
+        name_and_address(w, member)
     ))
 }
 
@@ -241,7 +241,7 @@ mod tests {
         assert_eq!(why_not_restart(&w), None);
         let sick = member(2, false).id;
         w.etcd.health.insert(sick, Health::Unhealthy("unreachable".into()));
-        assert_eq!(why_not_restart(&w).as_deref(), Some("etcd2 (10.0.0.3) unreachable"));
+        assert_eq!(why_not_restart(&w).as_deref(), Some("etcd/2 (10.0.0.3) unreachable"));
         w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false), unstarted(2)]);
         w.etcd.health.insert(sick, Health::Unhealthy("has not started".into()));
         assert_eq!(why_not_restart(&w).as_deref(), Some("etcd/2 (10.0.0.3) has not started"));

@@ -48,7 +48,7 @@ fn the_status_says_what_each_port_answers_and_what_to_check() {
         ),
     ] {
         let told = told(&without(&[102], client, peer));
-        assert!(told.contains(&format!("etcd2 (10.0.0.3) unreachable {words}")), "{told}");
+        assert!(told.contains(&format!("etcd/2 (10.0.0.3) unreachable {words}")), "{told}");
     }
 }
 
@@ -146,7 +146,7 @@ fn a_server_that_waits_for_its_quorum_names_expired_certificates() {
     let mut w = without_quorum(Untrusted("has expired"));
     w.etcd.own_server = OwnServer::Silent("timed out".into());
     w.etcd.membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: vec![] };
-    let end = "etcd2 at 10.0.0.3 (ports 2379 and 2380: its certificate has expired); if this lasts, check the units' certificates and clocks";
+    let end = "etcd/2 at 10.0.0.3 (ports 2379 and 2380: its certificate has expired); if this lasts, check the units' certificates and clocks";
     assert!(told(&w).ends_with(end), "{}", told(&w));
 }
 
@@ -157,7 +157,7 @@ fn a_learner_and_a_voter_each_name_the_others_closed_peer_port() {
         w.attempts.failed.insert(StepKind::Promote, "it has not caught up".into());
         answer_ports(&mut w, Open, Silent);
         assert!(
-            told(&w).starts_with(&format!("Cannot reach the peer port of etcd{} ", 1 - own)),
+            told(&w).starts_with(&format!("Cannot reach the peer port of etcd/{} ", 1 - own)),
             "{}",
             told(&w)
         );

@@ -152,7 +152,7 @@ pub(crate) fn before_joining(w: &World) -> Option<Next> {
     let (unit, _) = staying.find(|(_, peer)| {
         deadlines::serves(w, peer) && peer.trust.trusted.is_some() && !trusts(peer, issuers)
     })?;
-    Some(Next::done(CertificateReason::AwaitsTrust { name: unit.member_name() }))
+    Some(Next::done(CertificateReason::AwaitsTrust { name: unit.to_string() }))
 }
 
 /// The `old` files with each of the `new` pairs that has the same CA as its predecessor.
@@ -186,7 +186,7 @@ fn replace_useless(w: &World, Offer { new, authorities }: &Offer<'_>, all: &Bund
     let has_patience = w.now_s < w.host.tls.certificates.as_ref()?.not_after_s + turn_s;
     if let Some((unit, _)) = earlier(w).find(|(_, peer)| serves && has_patience && !trusts(peer, authorities))
     {
-        return Some(Next::done(CertificateReason::AwaitsTrust { name: unit.member_name() }));
+        return Some(Next::done(CertificateReason::AwaitsTrust { name: unit.to_string() }));
     }
     let new = new.with_server(if serves { old.server() } else { new.server() });
     if w.host.server.service.is_stopped() { write(&new, all) } else { Some(Next::Do(Step::StopService)) }

@@ -70,7 +70,7 @@ mod tests {
         let mut w = refused();
         w.etcd.health.insert(member(1, false).id, Health::Unhealthy("unreachable".into()));
         let told = done(next(&w)).to_string();
-        let first = "blocked UnHealthy with 3 known peers: etcd1 (10.0.0.2) unreachable; check that machine; if it is lost for good, run juju remove-unit --force etcd/1; etcd's users ";
+        let first = "blocked UnHealthy with 3 known peers: etcd/1 (10.0.0.2) unreachable; check that machine; if it is lost for good, run juju remove-unit --force etcd/1; etcd's users ";
         assert!(told.starts_with(first), "{told}");
     }
 

@@ -224,7 +224,7 @@ fn await_turn(w: &World, other: &Member) -> Next {
         return Next::Do(Step::RemoveMember { member: other.id, reason: Removal::NeverHeardOf });
     }
     if let Some(why) = wording::trouble(w, other).filter(|_| other.is_started()) {
-        let (who, remedy) = (name_and_address(other), advice::about_members(w, &[other]));
+        let (who, remedy) = (name_and_address(w, other), advice::about_members(w, &[other]));
         return Next::Wait(Waiting::Cluster(MembershipReason::AwaitsSickLearner { who, why, remedy }));
     }
     Next::Wait(Waiting::Turn(called(w, other)))
@@ -335,7 +335,7 @@ mod tests {
         w.peers.expected.as_mut().unwrap().insert("etcd/2".parse().unwrap());
         w.peers.leaving.insert(third);
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
-        let told = "etcd2 (10.0.0.3) unreachable and being removed; if etcd/2 is lost for good, juju remove-unit --force etcd/2";
+        let told = "etcd/2 (10.0.0.3) unreachable and being removed; if etcd/2 is lost for good, juju remove-unit --force etcd/2";
         let Next::Wait(Waiting::Departure(reason)) = next(&w) else { panic!("it may be restarting") };
         assert_eq!(reason.status().to_string(), format!("blocked {told}"));
         w.attempts.run_age_s = OUT_OF_REACH_S;
@@ -351,7 +351,7 @@ mod tests {
         members[1].peer_urls = vec!["https://10.0.0.4:2380".into()];
         w.etcd.membership = Membership::Confirmed(members);
         w.peers.cluster.cluster = Some(CLUSTER);
-        let told = "Joining: the cluster has etcd1 at this unit's address: give that unit its own address, or remove it";
+        let told = "Joining: the cluster has etcd/1 at this unit's address: give that unit its own address, or remove it";
         let Next::Wait(waiting) = next(&w) else { panic!("{:?}", next(&w)) };
         assert_eq!(waiting.to_string(), told);
     }
@@ -391,7 +391,7 @@ mod tests {
         w.etcd.health.extend([100, 101].map(|id| (MemberId(id), Health::Healthy)));
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
         let told = crate::decide::rig::worlds::done(next(&w)).to_string();
-        assert!(told.contains("etcd2 (10.0.0.3) unreachable; check that machine"), "{told}");
+        assert!(told.contains("etcd/2 (10.0.0.3) unreachable; check that machine"), "{told}");
     }
 
     #[test]
@@ -421,7 +421,7 @@ mod tests {
         assert!(matches!(next(&w), Next::Wait(Waiting::Turn(_))));
         w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
         let told = crate::decide::rig::worlds::done(next(&w)).message;
-        assert!(told.contains("etcd1 (10.0.0.2) unreachable; check that machine; if it is lost"), "{told}");
+        assert!(told.contains("etcd/1 (10.0.0.2) unreachable; check that machine; if it is lost"), "{told}");
     }
 
     #[test]

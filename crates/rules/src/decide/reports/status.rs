@@ -17,7 +17,7 @@ use crate::decide::wording::{
 use crate::decide::{Next, Waiting, advice, certificates, symptoms};
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason};
 use crate::remedy::Remedy;
-use crate::world::naming::name_and_address;
+use crate::world::naming::{called, name_and_address};
 use crate::world::{Membership, OwnServer, Reading, Service, TrackedChannel, World};
 
 /// The status when there is nothing left to do. Unhealthy members get a moment, since they may be restarting.
@@ -53,12 +53,12 @@ fn departure(w: &World, leaver: &Member) -> Reason {
     let unit = w.peers.leaving.iter().find(|unit| unit.member_name() == leaver.name);
     match (trouble(w, leaver), unit) {
         (Some(why), Some(unit)) if !w.is_member_paused(leaver) => MembershipReason::OtherCannotLeave {
-            who: name_and_address(leaver),
+            who: name_and_address(w, leaver),
             why,
             remedy: advice::about_obstacle(w, unit),
         }
         .into(),
-        _ => MembershipReason::OtherLeaves { name: leaver.name.clone() }.into(),
+        _ => MembershipReason::OtherLeaves { name: called(w, leaver) }.into(),
     }
 }
 
@@ -251,7 +251,7 @@ mod tests {
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
         w.authority.relation = None;
         let told = |w: &World| done(crate::decide::next(w)).to_string();
-        let sick = "blocked UnHealthy with 3 known peers: etcd2 (10.0.0.3) unreachable; ";
+        let sick = "blocked UnHealthy with 3 known peers: etcd/2 (10.0.0.3) unreachable; ";
         assert!(told(&w).starts_with(sick) && told(&w).contains("; Missing relation to "), "{}", told(&w));
         let serde_json::Value::Object(values) = serde_json::json!({"port": 0}) else { panic!() };
         w.options = crate::options::Options::parse(&values);
@@ -317,12 +317,12 @@ mod tests {
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
         let told = |w: &World| done(crate::decide::next(w)).to_string();
         assert!(
-            told(&w).starts_with("blocked etcd2 (10.0.0.3) unreachable and being removed; "),
+            told(&w).starts_with("blocked etcd/2 (10.0.0.3) unreachable and being removed; "),
             "{}",
             told(&w)
         );
         w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
-        assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd1 "), "{}", told(&w));
+        assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd/1 "), "{}", told(&w));
         w.etcd.health.insert(MemberId(101), Health::Healthy);
         w.etcd.alarms = Reading::Known(vec![Alarm { member: Some(MemberId(100)), kind: AlarmKind::NoSpace }]);
         assert!(told(&w).starts_with("blocked NOSPACE alarm: "), "{}", told(&w));

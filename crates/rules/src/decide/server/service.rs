@@ -426,7 +426,7 @@ mod tests {
         let told = |w: &World| crate::decide::rig::worlds::done(next(w).unwrap()).to_string();
         assert_eq!(told(&w), "waiting Waiting to restart etcd: waiting for etcd/1 to finish");
         w.etcd.health.insert(etcd_charm_ports::etcd::MemberId(102), Health::Unhealthy("unreachable".into()));
-        assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd2 (10.0.0.3) unreachable"));
+        assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd/2 (10.0.0.3) unreachable"));
     }
 
     #[test]

@@ -35,7 +35,7 @@ fn a_member_that_publishes_nothing_stops_the_change() {
     assert_eq!(next(&w), None);
     assert_eq!(
         rotation_blocker(&w).unwrap().status().to_string(),
-        "waiting Changing the CA: waiting until etcd2 trusts the new CA"
+        "waiting Changing the CA: waiting until etcd/2 trusts the new CA"
     );
     w.peers.units.remove(&etcd2);
     assert_eq!(next(&w), None, "its member is still there");
@@ -90,7 +90,7 @@ fn members_stop_one_after_the_other_if_only_the_clients_certificate_has_expired(
     install(&mut w, &old, &before);
     w.authority.answer = AuthorityReply::Usable(new.clone());
     assert_eq!(next(&w), None);
-    let told = "waiting Changing the CA: waiting until etcd0 trusts the new CA";
+    let told = "waiting Changing the CA: waiting until etcd/0 trusts the new CA";
     assert_eq!(rotation_blocker(&w).unwrap().status().to_string(), told);
     let etcd0: UnitName = "etcd/0".parse().unwrap();
     let silent = Peer { unread: Some("permission denied".into()), ..Peer::default() };
@@ -187,7 +187,7 @@ fn the_old_ca_stays_trusted_while_a_units_databag_cannot_be_read() {
     w.peers.expected.as_mut().unwrap().insert(etcd3.clone());
     w.peers.units.insert(etcd3, Peer { unread: Some("permission denied".into()), ..Peer::default() });
     assert_eq!(next(&w), None);
-    let waits = "waiting Changing the CA: waiting until etcd3 uses the new CA";
+    let waits = "waiting Changing the CA: waiting until etcd/3 uses the new CA";
     assert_eq!(rotation_blocker(&w).unwrap().status().to_string(), waits);
 }
 
