@@ -32,6 +32,7 @@ fn remove(look: &Local, parameters: &Parameters) -> Result<Report> {
     let mut results =
         Results::from([("copies".to_owned(), kept.paths()), ("mib".to_owned(), kept.mib().to_string())]);
     if kept.copies.is_empty() {
+        results.insert("output".to_owned(), "this unit has no old data".to_owned());
         return Ok(Report::of(results));
     }
     if let Some(why) = why_needed(look) {

@@ -79,7 +79,7 @@ async fn to_attached(world: &World, installed: &Installed, tools: &Tools) -> Res
         match v2_cleanup::why_not_yet(&with_log, &format!("the attached snap is etcd {version}"), minor) {
             // The units prepare once they are told.
             Some(VersionReason::Preparing { .. }) => {
-                Some(format!("each unit will restart one extra time, to clear old v2 records for {minor}"))
+                Some(format!("each unit may restart one extra time, to clear old v2 records for {minor}"))
             }
             Some(why) => bail!(why),
             None => None,

@@ -22,7 +22,7 @@ pub const OPTIONS: &[Row] = &[
     ),
     (
         &["backup_identity=key"],
-        "backup_identity: accepted: the ID of a Juju secret (secret:…), or the absolute path of a file on the unit",
+        "backup_identity: the value is invalid; accepted: the ID of a Juju secret (secret:…), or the absolute path of a file on the unit",
     ),
     (&["port=70000"], "port: 70000 is not a port; accepted: 1 to 65535"),
     (&["port=2380"], "management_port: 2380 is also the client port; the two must differ"),

@@ -73,7 +73,7 @@ impl Inventory {
             head.extend(history.version.as_ref().map(|version| format!("  etcd {version}")));
             lines.push(if history.id == newest.id { head + "  (the newest)" } else { head });
             lines.extend(history.fulls.iter().map(|full| self.backup_line(full, &legend)));
-            lines.extend(history.ranges.iter().map(ToString::to_string));
+            lines.extend(overview::range_lines(&history.ranges));
         }
         lines.extend(legend.lines());
         lines.push(self.last_drill.map_or("  no drill".to_owned(), |drill| {

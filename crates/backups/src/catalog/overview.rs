@@ -49,6 +49,26 @@ impl fmt::Display for Range {
     }
 }
 
+/// A line for each range. The backups that have outlived their change log share one, since each is listed already.
+pub fn range_lines(ranges: &[Range]) -> Vec<String> {
+    let is_lone_backup = |[backup, after]: &&[Range; 2]| {
+        backup.kind == Kind::Restorable
+            && backup.from.revision == backup.to.revision
+            && after.kind == Kind::Expired
+    };
+    let mut lines = Vec::new();
+    let mut rest = ranges;
+    while let Some(first) = rest.first() {
+        let shared = 2 * rest.as_chunks().0.iter().take_while(is_lone_backup).count();
+        lines.push(match rest[..shared].last() {
+            Some(last) => format!("{}, except the backups above", Range { from: first.from, ..*last }),
+            None => first.to_string(),
+        });
+        rest = &rest[shared.max(1)..];
+    }
+    lines
+}
+
 /// The line for one full backup.
 pub fn backup(source: &Source, full: &Full) -> String {
     let state = match full.bytes {
@@ -143,7 +163,7 @@ mod tests {
     /// The ranges of the newest history, with short times.
     fn shown(source: &Source) -> Vec<String> {
         let all = history::all(source);
-        let lines = ranges(&all[0], &all, &manifests(source)).into_iter().map(|range| range.to_string());
+        let lines = range_lines(&ranges(&all[0], &all, &manifests(source))).into_iter();
         lines.map(|line| line.replace("1970-01-01T00:", "").replace(".000Z", "")).collect()
     }
 
@@ -180,8 +200,22 @@ mod tests {
     fn an_expired_log_is_not_called_a_hole() {
         let mut source = source([timeline(id(1), &[1, 9, 20], &[(8, 12), (15, 30)])]);
         source.expiries.push(Expiry { timeline: id(1), start: point(20) });
-        assert_eq!(shown(&source)[1], "    expired    revisions 2 to 8, 00:01 to 00:09");
-        assert_eq!(shown(&source)[3], "    hole       revisions 13 to 19, 00:12 to 00:20");
+        assert_eq!(
+            shown(&source)[0],
+            "    expired    revisions 1 to 8, 00:01 to 00:09, except the backups above"
+        );
+        assert_eq!(shown(&source)[2], "    hole       revisions 13 to 19, 00:12 to 00:20");
+    }
+
+    #[test]
+    fn backups_beyond_the_window_share_one_range() {
+        let mut source = source([timeline(id(1), &[1, 5, 9, 20], &[(21, 30)])]);
+        source.expiries.push(Expiry { timeline: id(1), start: point(20) });
+        let wanted = [
+            "    expired    revisions 1 to 19, 00:01 to 00:20, except the backups above",
+            "    restorable revisions 20 to 30, 00:20 to 00:30",
+        ];
+        assert_eq!(shown(&source), wanted);
     }
 
     #[test]

@@ -56,7 +56,7 @@ impl KeyPlace {
                 Ok(Some(KeyPlace::Secret(format!("secret:{id}"))))
             }
             _ => Err(
-                "accepted: the ID of a Juju secret (secret:…), or the absolute path of a file on the unit",
+                "the value is invalid; accepted: the ID of a Juju secret (secret:…), or the absolute path of a file on the unit",
             ),
         }
     }

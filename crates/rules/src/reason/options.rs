@@ -103,13 +103,19 @@ reasons! {
         meaning: "Members that have no v2 store crash on v2 requests, so the charm does not enable the v2 \
             API.",
         remedy: "Set `enable_v2=auto`.";
-    QuotaTooSmall { bytes: u64 = "8192", kept: i64 = "0", needed: u64 = "1048576" }
+    QuotaNotInBytes { bytes: u64 = "8", kept: i64 = "0" }
+        Blocked: "quota_backend_bytes: {bytes} bytes are too few for any database; etcd keeps the old value, {kept}; \
+            the value is in bytes, so for 8 GiB set 8589934592",
+        short: "quota_backend_bytes: {bytes} is too small, because the value is in bytes",
+        next: "8 GiB is 8589934592",
+        meaning: "This quota would stop all writes, and was probably meant in another unit.",
+        remedy: "Set the quota in bytes.";
+    QuotaTooSmall { bytes: u64 = "16777216", kept: i64 = "0", needed: u64 = "57671680" }
         Blocked: "quota_backend_bytes: {bytes} bytes are too few for the database; etcd keeps the old value, \
             {kept}: set that value again, or at least {needed}",
         short: "quota_backend_bytes: {bytes} bytes are too few for the database",
         next: "set at least {needed}",
-        meaning: "This quota would stop all writes. The option is in bytes: for example, 8 GiB is \
-            8589934592.",
+        meaning: "This quota would stop all writes.",
         remedy: "Set a larger value, or [make the database smaller](../how-to/full-database.md) first.";
     CiphersForAnotherKey { key: &'static str = "ECDSA", suite: &'static str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256" }
         Blocked: "tls_cipher_suites: no modern suite for the server's {key} key, so TLS 1.2 clients could \

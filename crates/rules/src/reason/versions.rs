@@ -47,15 +47,12 @@ reasons! {
             later can do.",
         remedy: "[Downgrade the cluster](../how-to/upgrade-etcd.md#roll-back-or-downgrade), or set the \
             channel given in the status.";
-    Preparing {
-        named: String = "channel 3.6/stable", installed: Minor = "3.5", minor: Minor = "3.6",
-        who: String = "etcd/1"
-    }
-        Waiting: "{named}: each unit first restarts once more on {installed}, to clear old v2 records for {minor}: \
-            waiting for {who}",
-        short: "{named}: each unit first restarts once more on {installed}",
-        meaning: "etcd 3.6 cannot start if a member's write-ahead log contains old v2 records, so every unit \
-            clears these records before the first unit upgrades.",
+    Preparing { named: String = "channel 3.6/stable", minor: Minor = "3.6", who: String = "etcd/1" }
+        Waiting: "{named}: preparing the upgrade to {minor}: waiting for {who}",
+        short: "{named}: preparing the upgrade to {minor}",
+        meaning: "etcd 3.6 and 3.7 cannot start if a member's write-ahead log contains old v2 records, so every unit \
+            checks its log before the first unit upgrades. Before 3.6, or if it finds such records, the unit \
+            restarts etcd one extra time.",
         remedy: "No action is needed. If the named unit is blocked, check its status.";
     AwaitsTurn { channel: Channel = "3.5/stable", first: UnitName = "etcd/0", to: String = "3.5" }
         Waiting: "channel {channel}: waiting until {first} runs {to}",

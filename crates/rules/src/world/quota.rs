@@ -30,7 +30,7 @@ pub fn needed_instead(w: &World, option: i64) -> Option<u64> {
 }
 
 /// Whether any database works with this quota.
-pub(super) fn is_workable(set: i64) -> bool {
+pub(crate) fn is_workable(set: i64) -> bool {
     quota_bytes(set) >= LEAST_BYTES
 }
 

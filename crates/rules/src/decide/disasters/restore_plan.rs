@@ -72,7 +72,7 @@ pub struct Swap {
 
 /// Why this unit could not tell the others of a restore.
 pub fn why_not_here(w: &World) -> Option<String> {
-    let on_the_leader = "run restore on the leader, which juju status marks with *";
+    let on_the_leader = format!("run restore on {}/leader, with the same parameters", w.unit.application());
     if !w.leads() {
         return Some(format!("this unit is not the leader: {on_the_leader}"));
     }

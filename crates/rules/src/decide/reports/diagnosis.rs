@@ -11,7 +11,7 @@ use crate::decide::members::pause_plan;
 use crate::decide::server::defragmentation;
 use crate::decide::wording::{sick_members, trouble};
 use crate::decide::{Next, advice};
-use crate::reason::{CertificateReason, Reason, StartReason, Warning};
+use crate::reason::{CertificateReason, OptionReason, Reason, StartReason, Warning};
 use crate::remedy::{Advice, advise};
 use crate::step::Step;
 use crate::world::naming::called;
@@ -50,7 +50,7 @@ impl Diagnosis {
         let reason = status::alarm_first(w, with_sick_members(w, reason));
         let status = Some(reason).filter(|reason| reason.kind() != StatusKind::Active);
         let parts = status.as_ref().map(Reason::parts).unwrap_or_default();
-        let mut problems = Vec::from_iter(parts.iter().map(|part| with_remedy(w, part)));
+        let mut problems = Vec::from_iter(parts.iter().flat_map(|part| problems_in(w, part)));
         problems.extend(link_faults::all(w));
         if let Some(step) = &pending {
             problems.extend(own_server(w, step));
@@ -85,6 +85,16 @@ fn with_sick_members(w: &World, reason: Reason) -> Reason {
     match sick_members(w) {
         Some(sick) if reason.kind() == StatusKind::Active => sick,
         sick => reason.after(sick),
+    }
+}
+
+/// Each invalid option is a problem of its own.
+fn problems_in(w: &World, reason: &Reason) -> Vec<Advice> {
+    match (reason, &w.options) {
+        (Reason::Option(OptionReason::Invalid { .. }), Err(errors)) => {
+            errors.iter().map(|error| error.to_string().into()).collect()
+        }
+        _ => vec![with_remedy(w, reason)],
     }
 }
 
@@ -183,5 +193,13 @@ mod tests {
         w.host.tls.shell_profile = None;
         assert!(matches!(crate::decide::next(&w), Next::Do(_)));
         assert_eq!(problems(&w, &status, true), [status]);
+    }
+
+    #[test]
+    fn each_invalid_option_has_its_own_line() {
+        let mut w = settled(0, &three());
+        let values = serde_json::json!({"port": 0, "defrag_window": "often"});
+        w.options = crate::options::Options::parse(values.as_object().unwrap());
+        assert_eq!(Diagnosis::of(&w, None).problems.len(), 2);
     }
 }

@@ -272,10 +272,12 @@ pub(crate) fn why_too_old_for_tls(w: &World, options: &Options) -> Option<Reason
 pub(crate) fn why_quota_stays(w: &World, options: &Options) -> Option<Reason> {
     let option = options.quota_backend_bytes;
     let needed = quota::needed_instead(w, option)?;
-    Some(
-        OptionReason::QuotaTooSmall { bytes: quota_bytes(option), needed, kept: quota::wanted(w, option) }
-            .into(),
-    )
+    let bytes = quota_bytes(option);
+    let kept = quota::wanted(w, option);
+    if !quota::is_workable(option) {
+        return Some(OptionReason::QuotaNotInBytes { bytes, kept }.into());
+    }
+    Some(OptionReason::QuotaTooSmall { bytes, needed, kept }.into())
 }
 
 /// The status of a member that does not use the option's cipher suites, since none is for its key.
@@ -433,8 +435,8 @@ mod tests {
     fn a_quota_that_would_stop_all_writes_changes_nothing() {
         let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
         w.options.as_mut().unwrap().quota_backend_bytes = 8192;
-        let told = "blocked quota_backend_bytes: 8192 bytes are too few for the database; etcd keeps the old \
-            value, 0: set that value again, or at least 1048576";
+        let told = "blocked quota_backend_bytes: 8192 bytes are too few for any database; etcd keeps the old \
+            value, 0; the value is in bytes, so for 8 GiB set 8589934592";
         assert_eq!(crate::decide::rig::worlds::done(crate::decide::next(&w)).to_string(), told);
     }
 

@@ -138,7 +138,7 @@ pub fn why_not_yet(w: &World, named: &str, minor: Minor) -> Option<VersionReason
         return None;
     }
     let who = who_is_not_ready(w, minor)?;
-    Some(VersionReason::Preparing { named: named.to_owned(), installed, minor, who })
+    Some(VersionReason::Preparing { named: named.to_owned(), minor, who })
 }
 
 #[cfg(test)]
@@ -204,7 +204,7 @@ mod tests {
         w.attempts.failed.insert(StepKind::CutLog, "no snapshot came".into());
         assert_eq!(
             waits(&w),
-            "waiting channel 3.6/stable: each unit first restarts once more on 3.5, to clear old v2 records for 3.6: waiting for etcd/1 (no snapshot came)"
+            "waiting channel 3.6/stable: preparing the upgrade to 3.6: waiting for etcd/1 (no snapshot came)"
         );
     }
 
@@ -254,10 +254,7 @@ mod tests {
         assert_eq!(ready_for(&w), Some(WITHOUT_V2));
         let unit = "etcd/2".parse().unwrap();
         w.peers.units.get_mut(&unit).unwrap().record.prepared_for = None;
-        assert_eq!(
-            waits(&w),
-            "waiting channel 3.6/stable: each unit first restarts once more on 3.5, to clear old v2 records for 3.6: waiting for etcd/2"
-        );
+        assert_eq!(waits(&w), "waiting channel 3.6/stable: preparing the upgrade to 3.6: waiting for etcd/2");
         w.peers.units.get_mut(&unit).unwrap().record.version = "3.6.16".parse().ok();
         assert_eq!(who_is_not_ready(&w, WITHOUT_V2), None, "it has moved already");
         let record = w.peers.units.remove(&unit).unwrap();
@@ -277,10 +274,7 @@ mod tests {
         assert_eq!(who_is_not_ready(&w, WITHOUT_V2).as_deref(), Some("member 67"));
         members[3] = member(3, true);
         w.etcd.membership = Membership::Confirmed(members);
-        assert_eq!(
-            waits(&w),
-            "waiting channel 3.6/stable: each unit first restarts once more on 3.5, to clear old v2 records for 3.6: waiting for etcd3"
-        );
+        assert_eq!(waits(&w), "waiting channel 3.6/stable: preparing the upgrade to 3.6: waiting for etcd3");
     }
 
     #[test]
