@@ -381,6 +381,18 @@ revoke-client:
       default: ""
       description: The name of the client, as shown by `list-clients`.
   additionalProperties: false
+rotate-ca:
+  description: |
+    Replace the member CA, the client CA and the internal server CA, if there is one, and every key that they have
+    certified. Run this action on the leader, for example after a key was stolen. The members restart one at a time,
+    several times. Related applications get new certificates, and have `ca_change_delay` to load them. Credentials from
+    `package-client-credentials` stop working. The status shows the progress.
+  params:
+    confirm:
+      type: boolean
+      default: false
+      description: Start the rotation. Without this, the action only shows who would be affected.
+  additionalProperties: false
 install:
   description: |
     Replace the etcd snap on this unit with the attached `etcd` resource (and the `core` resource, if attached). The

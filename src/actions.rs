@@ -32,6 +32,7 @@ mod restart;
 mod restore;
 mod restore_keys;
 mod retry_change;
+mod rotate_ca;
 mod snap_upgrade;
 mod snapshot;
 mod upgrade;
@@ -85,6 +86,7 @@ pub(crate) enum Action {
     Resume,
     RetryChange,
     RevokeClient(clients::Revoke),
+    RotateCa(rotate_ca::Parameters),
     SnapUpgrade(snap_upgrade::Parameters),
     Snapshot(snapshot::Parameters),
     Upgrade(upgrade::Parameters),
@@ -108,9 +110,12 @@ impl Action {
         match self {
             AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_)
             | RevokeClient(_) | Pause(_) | Resume => Follows::Hook,
-            PackageClientCredentials(_) | Restore(_) | RetryChange | Restart(_) | ReplaceData(_) => {
-                Follows::OwnHook
-            }
+            PackageClientCredentials(_)
+            | Restore(_)
+            | RetryChange
+            | Restart(_)
+            | ReplaceData(_)
+            | RotateCa(_) => Follows::OwnHook,
             AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups(_) | VerifyBackup(_) | Defrag
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)
             | RestoreKeys(_) | CisBenchmark(_) => Follows::Nothing,
@@ -201,6 +206,9 @@ impl Action {
             Action::RevokeClient(given) => {
                 clients::revoke(&call.on_leader(world?, "revoke a client", " name=…", false)?, &given, tools)
                     .await
+            }
+            Action::RotateCa(given) => {
+                rotate_ca::run(call, &call.on_leader(world?, "rotate the CAs", "", false)?, &given).await
             }
             Action::SnapUpgrade(given) => snap_upgrade::run(call, world?, &given).await,
             Action::Snapshot(given) => {

@@ -45,7 +45,7 @@ fn only_looks(action: &Action, given: &Value) -> bool {
     match action {
         AlarmList | Checkup | CisBenchmark(_) | Debug | Health | ListBackups(_) | ListChanges(_)
         | ListClients => true,
-        RecoverQuorum(_) | RemoveOldData(_) | RestoreKeys(_) => given["confirm"] == false,
+        RecoverQuorum(_) | RemoveOldData(_) | RestoreKeys(_) | RotateCa(_) => given["confirm"] == false,
         _ => given["check"] == true,
     }
 }

@@ -25,6 +25,7 @@ pub mod recipients;
 pub mod recovery_mark;
 pub mod refusal;
 pub mod requests;
+pub mod retired;
 pub mod rollout;
 pub mod s3;
 pub mod spelling;

@@ -79,6 +79,9 @@ pub(crate) fn note_changes_s(w: &World) -> Option<u64> {
 /// Until when the members admit this certificate. They keep an earlier client CA only for the sake of people.
 pub fn admitted_until(w: &World, leaf: &Certificate, holder: Holder) -> End {
     let own = End::new(leaf.not_after_s, Cause::Lifetime);
+    if w.peers.access.retired.has_issued(leaf) {
+        return own.min(End { at_s: w.now_s, cause: Cause::ClientCaChange });
+    }
     if matches!(holder, Holder::Person | Holder::EtcdClient) || generation(leaf).is_none() {
         return own;
     }

@@ -123,6 +123,12 @@ reasons! {
         remedy: "[Distribute new client \
             credentials](../how-to/certificates.md#when-the-provider-renews-its-ca). To end the grace \
             period early, set `ca_change_delay=0`.";
+    CaRotation { progress: String = "step 1 of 3: waiting for etcd/1 to trust the new CAs" }
+        Active: "CA rotation, {progress}",
+        short: "a CA rotation is in progress",
+        meaning: "The `rotate-ca` action has started a rotation. The old CAs may give access until this warning \
+            is gone.",
+        remedy: "No action is needed, unless the named member is down. In that case, start it or remove its unit.";
     CaChanges { changes: String = "the server CA will be rotated on 2033-08-27" }
         Active: "{changes}: plan to restart clients and to generate new credentials for them",
         short: "{changes}" | "a CA will be rotated soon",

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::Changes;
 use super::certificates::Pair;
 use super::port_trust::{Anchor, OF_MEMBERS};
+use super::retired::Retired;
 
 /// The databag key of the access list.
 pub const KEY: &str = "access";
@@ -76,6 +77,9 @@ pub struct AccessList {
     /// For each relation on `etcd-client`, when its grants have changed in the last hour (Unix time, in
     /// seconds).
     pub changed_s: BTreeMap<String, Vec<u64>>,
+    /// What the `rotate-ca` action is replacing.
+    #[serde(skip_serializing_if = "Retired::is_empty")]
+    pub retired: Retired,
 }
 
 /// Whom a grant is for.

@@ -12,6 +12,7 @@ use etcd_charm_ports::tls::{self, Bundle, Certificate, shows_only};
 use serde::{Deserialize, Serialize};
 
 use super::Changes;
+use super::access::AccessList;
 use super::certificates::Pair;
 
 /// Key of the authority's private key in the application's databag (Juju 2.9).
@@ -122,6 +123,8 @@ impl Draft {
 pub struct AuthorityRecord {
     /// Certificate of the internal CA, PEM; `None` if there is none.
     pub certificate: Option<String>,
+    /// The `rotate-ca` action has asked for this CA to be replaced. The request is stored in the access list.
+    pub is_retired: bool,
     /// The client pair that all units share.
     pub client: Option<Pair>,
     /// The client pairs of related applications by the relation's tag (`db-7`).
@@ -140,6 +143,8 @@ impl AuthorityRecord {
         let pair = |(tag, text): (&str, &String)| Some((tag.to_owned(), serde_json::from_str(text).ok()?));
         AuthorityRecord {
             certificate: text(CERTIFICATE),
+            is_retired: text(CERTIFICATE)
+                .is_some_and(|ca| AccessList::read(bag).retired.internal_ca == Some(ca)),
             client: text(CLIENT_CERTIFICATE)
                 .zip(text(CLIENT_KEY))
                 .map(|(certificate, key)| Pair { certificate, key }),
@@ -182,6 +187,7 @@ impl AuthorityRecord {
         let consumers = self.consumers.iter().filter(|(_, pair)| of_another(pair));
         AuthorityRecord {
             certificate: None,
+            is_retired: false,
             client: self.client.clone().filter(of_another),
             consumers: consumers.map(|(tag, pair)| (tag.clone(), pair.clone())).collect(),
             issued: BTreeMap::new(),

@@ -44,6 +44,12 @@ impl Anchor {
     /// The server CA at both ports.
     pub const SERVER_CA: [Anchor; 2] = [Anchor::ServerCaForMembers, Anchor::ServerCaForClients];
 
+    /// The ID of the generation, if this anchor is one.
+    pub fn generation(&self) -> Option<&str> {
+        let Anchor::Own { generation, .. } = self else { return None };
+        Some(generation)
+    }
+
     /// Whether this anchor is the generation that the certificate names as its issuer.
     pub fn has_issued(&self, leaf: &Certificate) -> bool {
         matches!(self, Anchor::Own { generation: own, .. } if generation(leaf) == Some(own))

@@ -73,10 +73,11 @@ pub fn successor_due_s(pem: &str, asked_s: u64, now_s: u64) -> Option<u64> {
 }
 
 impl AuthorityRecord {
-    /// Whether a new authority has to be created: there is none, it is due, or it is not valid yet, because a
-    /// clock was wrong when it was created.
+    /// Whether a new authority has to be created: there is none, it is retired or due, or it is not valid yet,
+    /// because a clock was wrong when it was created.
     pub fn wants_authority(&self, now_s: u64) -> bool {
-        self.certificate.as_ref().is_none_or(|pem| PairState::of(pem, now_s) != PairState::Good)
+        self.is_retired
+            || self.certificate.as_ref().is_none_or(|pem| PairState::of(pem, now_s) != PairState::Good)
     }
 
     /// The record as it will be once Juju has stored the leader's draft, if that is to replace the current

@@ -9,12 +9,11 @@ use std::collections::BTreeSet;
 
 use etcd_charm_ports::tls::Certificate;
 
-use super::{handed, requests, trust, users};
+use super::{handed, requested_rotation, requests, trust, users};
 use crate::decide::delay::Delay;
 use crate::decide::rotation::who_does_not;
-use crate::relations::access::{AccessList, Grant, Holder, successor};
+use crate::relations::access::{AccessList, Authorities, Grant, Holder, successor};
 use crate::relations::authority::SHARED_NAME;
-use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, generation};
 use crate::world::renewal::PairState;
 use crate::world::{World, clock};
@@ -49,30 +48,33 @@ pub fn current(w: &World) -> AccessList {
     update_relations(w, &mut access);
     requests::record(w, &mut access);
     end_earlier_grants(w, &mut access);
+    requested_rotation::finish(w, &mut access);
     users::record(w, &mut access);
     // Juju discards a failed hook's databag writes, so this unit's record may have a higher epoch than the databag.
     access.epoch = access.epoch.max(w.host.tls.port_trust.record.epoch);
     access
 }
 
-/// Whether a new generation is needed: the access list has none, or its member CA is due, unreadable, or not valid yet
-/// because a clock was wrong when it was created.
+/// Whether a new generation is needed: the access list has none, or its member CA is retired, due, unreadable, or not
+/// valid yet because a clock was wrong when it was created.
 pub(super) fn wants_authorities(w: &World, access: &AccessList) -> bool {
     if access.authorities.is_some() && clock::is_behind_others(w) {
         return false;
     }
-    access
-        .authorities
-        .as_ref()
-        .is_none_or(|own| PairState::of(&own.members.certificate, w.now_s) != PairState::Good)
+    !access.authorities.as_ref().is_some_and(|own| may_stay(w, own))
+}
+
+/// Whether this generation is valid, and neither due nor retired.
+fn may_stay(w: &World, generation: &Authorities) -> bool {
+    PairState::of(&generation.members.certificate, w.now_s) == PairState::Good
+        && !w.peers.access.retired.includes(&generation.anchor())
 }
 
 /// Whether the generation that was drafted on this unit goes into the access list: this unit leads, the list needs a
-/// new generation, and the draft is valid and not due.
+/// new generation, and the draft needs no replacement itself.
 pub(super) fn takes_draft(w: &World) -> bool {
-    let is_good = |ca: &Pair| PairState::of(&ca.certificate, w.now_s) == PairState::Good;
     let has_draft =
-        w.host.tls.port_trust.record.draft.as_ref().is_some_and(|draft| is_good(&draft.authorities.members));
+        w.host.tls.port_trust.record.draft.as_ref().is_some_and(|draft| may_stay(w, &draft.authorities));
     has_draft && w.writes_for_application() && wants_authorities(w, &w.peers.access)
 }
 

@@ -53,7 +53,7 @@ pub fn signing_ca_and_expiry(w: &World, name: &str, days: i64) -> Result<(Pair, 
         return Err(format!("name: {name} is a related application; choose another"));
     }
     let own = trust::current_generation(w, access)
-        .filter(|own| trust::is_everywhere(w, &own.anchor()))
+        .filter(|own| trust::is_everywhere(w, &own.anchor()) && !access.retired.includes(&own.anchor()))
         .ok_or(NOT_YET)?;
     Ok((own.clients.clone(), w.now_s + days.unsigned_abs() * 86_400))
 }
@@ -75,11 +75,13 @@ fn key(name: &str) -> String {
 }
 
 /// The access list with this certificate added to this person's grant. The grant's own `certificate` becomes the one
-/// that lasts longest.
+/// that lasts longest, not counting those of retired CAs.
 pub fn with_certificate(w: &World, name: &str, certificate: &str) -> AccessList {
     let mut access = w.peers.access.clone();
     let grant = access.grants.entry(key(name)).or_insert_with(|| first_grant(w, name));
     let mut all: Vec<String> = grant.longest.values().chain(&grant.certificate).cloned().collect();
+    all.retain(|pem| !Certificate::leaf(pem).is_some_and(|leaf| access.retired.has_issued(&leaf)));
+    grant.longest.clear();
     all.push(certificate.to_owned());
     all.sort_by_cached_key(|pem| Certificate::leaf(pem).map(|leaf| leaf.not_after_s));
     for pem in all {

@@ -34,8 +34,8 @@ pub(crate) fn update_revocation_list(w: &World) -> Option<Next> {
 ///
 /// - A new cluster has not started yet. Its ports then need not trust the server CA.
 /// - A cluster without port trust has a quorum and admits the charm. Both ports go on trusting the server CA for now.
-/// - Port trust is in use, and its generation is due or lost. This needs a valid server certificate, which shows that
-///   this unit's clock is right.
+/// - Port trust is in use, and its generation is due, retired or lost. This needs a valid server certificate, which
+///   shows that this unit's clock is right.
 pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     w.authority.request.as_ref().filter(|_| w.writes_for_application())?;
     let access = grants::current(w);
@@ -54,7 +54,7 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     let server_ca = match (&access.authorities, known.is_empty()) {
         (None, true) if is_new => Trust::new(),
         (None, true) if is_well => Anchor::SERVER_CA.into(),
-        // The CAs are due, or were lost with the hook that created them.
+        // The CAs are due or retired, or were lost with the hook that created them.
         (_, false) if is_timely => &known & &Anchor::SERVER_CA.into(),
         _ => return None,
     };
@@ -164,7 +164,8 @@ fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<
 /// - the generation that everybody is to use;
 /// - the server CA at both ports, while this unit gets in with copies of that CA's pairs;
 /// - the server CA at the client port, unless only the client CA signs for clients;
-/// - each generation that has issued this unit's member certificate, or a person's valid certificate.
+/// - the generation that has issued this unit's member certificate;
+/// - each generation that has issued a person's valid certificate, unless it is retired.
 fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     let mut all = handed::still_in_use(w, access).0;
     all.extend(trust::current_generation(w, access).map(Authorities::anchor));
@@ -181,7 +182,8 @@ fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     let people = access.grants.values().filter(|grant| grant.holder == Holder::Person);
     let pems = people.flat_map(|grant| grant.longest.values().chain(&grant.certificate));
     let people = pems.filter_map(|pem| Certificate::leaf(pem));
-    let people = people.filter(|leaf| leaf.is_valid(tls::seconds(w.now_s)));
+    let people =
+        people.filter(|leaf| leaf.is_valid(tls::seconds(w.now_s)) && !access.retired.has_issued(leaf));
     let leaves: Vec<Certificate> = people.chain(own_member_certificate(w).cloned()).collect();
     let has_issued = |anchor: &&Anchor| leaves.iter().any(|leaf| anchor.has_issued(leaf));
     all.extend(w.host.tls.port_trust.record.trust.iter().filter(has_issued).cloned());

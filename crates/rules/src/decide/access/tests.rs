@@ -4,6 +4,7 @@ mod ca_schedule;
 mod clients;
 mod clock;
 mod expiry;
+mod requested_rotation;
 
 use std::collections::BTreeSet;
 

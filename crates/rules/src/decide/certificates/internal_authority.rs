@@ -110,6 +110,7 @@ pub fn to_issue(w: &World) -> Option<Issue> {
     };
     let asked = w.peers.existing().filter_map(|(unit, peer)| Some((unit, peer.request.clone()?)));
     let units: BTreeMap<String, String> = asked
+        .filter(|(_, request)| !w.peers.access.retired.includes_key_of(request))
         .filter(|(unit, request)| !is_signed(&unit.tag(), request) && names_only_itself(w, unit, request))
         .map(|(unit, request)| (unit.tag(), request))
         .collect();

@@ -10,6 +10,7 @@ pub(super) mod etcd;
 mod operator;
 mod oracle;
 pub(super) mod steps;
+pub(super) mod theft;
 
 use std::sync::LazyLock;
 
@@ -58,6 +59,7 @@ pub(crate) enum Op {
     ChangeServerCa,
     /// Years pass, so that the member CA and the client CA are due.
     Age,
+    RotateCa,
 }
 
 fn ops() -> impl Strategy<Value = Op> {
@@ -89,6 +91,7 @@ fn ops() -> impl Strategy<Value = Op> {
         2 => Just(Op::Restore),
         1 => Just(Op::ChangeServerCa),
         1 => Just(Op::Age),
+        3 => Just(Op::RotateCa),
     ]
 }
 
@@ -128,6 +131,7 @@ fn happen(cluster: &mut Cluster, op: Op) {
         Op::Restore => cluster.restore(),
         Op::ChangeServerCa => cluster.change_server_ca(),
         Op::Age => cluster.age(),
+        Op::RotateCa => cluster.rotate_ca(),
     }
     cluster.judge();
 }

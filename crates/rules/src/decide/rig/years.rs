@@ -54,6 +54,7 @@ enum Op {
     /// `package-client-credentials` without a name.
     Pack(usize),
     Revoke,
+    RotateCa,
     Fail(Outage, u64),
 }
 
@@ -91,6 +92,7 @@ fn ops() -> impl Strategy<Value = Op> {
         1 => prop::sample::select(&MODES[..]).prop_map(Op::ClientAuthority),
         2 => (0..4usize).prop_map(Op::Pack),
         1 => Just(Op::Revoke),
+        2 => Just(Op::RotateCa),
         1 => (outage, prop_oneof![1..5u64, 5..130u64]).prop_map(|(how, time)| Op::Fail(how, time)),
     ]
 }
@@ -202,6 +204,22 @@ fn a_blocked_restart_does_not_let_the_client_certificate_expire() {
     let outage = [AddUnit, Pass(50), AwaitRenewal, Rename, SwitchOff(2, 120), Pass(33)];
     let after = [AddUnit, SwitchOff(2, 82), Pass(14), Pass(39), Relate, Pass(1)];
     assert_eq!(play(start, &[growth, outage, after].concat(), 2800, None), Ok(()));
+}
+
+#[test]
+fn a_requested_rotation_replaces_the_internal_ca_and_every_key() {
+    use Op::*;
+    let all: [(usize, &[Op]); 3] = [
+        (1, &[RotateCa, Pass(1), Unrelate(0), RotateCa]),
+        (2, &[RotateCa, AddUnit, Lead(1)]),
+        (3, &[SwitchOff(2, 5), RotateCa]),
+    ];
+    for (units, ops) in all {
+        for mode in MODES {
+            let start = Start { kind: Kind::Internal, units, version: "3.4.23", ..self_signed(mode) };
+            assert_eq!(play(start, ops, 60, None), Ok(()), "{mode} {ops:?}");
+        }
+    }
 }
 
 #[test]

@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 use super::client::Client;
 use super::etcd::{Server, change_user};
 use super::steps::{install, record_access, write, write_files};
+use super::theft::Theft;
 use crate::decide::access::port_trust;
 use crate::decide::certificates::ca_rotation;
 use crate::decide::reports::publication::publication;
@@ -56,6 +57,7 @@ pub(crate) struct Cluster {
     pub clients: Vec<Client>,
     /// The certificates whose holders were reported as revoked, in that order.
     pub revoked: Vec<Certificate>,
+    pub theft: Theft,
     /// The operator has asked the client port to trust the server CA, whose shared pair cannot be revoked.
     pub was_reopened: bool,
     /// `shop` has had an entry in `client_prefixes`, so its request is judged anew without one.
@@ -125,6 +127,7 @@ impl Cluster {
             users,
             clients: Vec::new(),
             revoked: Vec::new(),
+            theft: Theft::default(),
             was_reopened: false,
             was_shop_named: false,
             is_stuck: false,

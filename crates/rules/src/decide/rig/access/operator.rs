@@ -188,6 +188,19 @@ impl Cluster {
         Ok(())
     }
 
+    /// `rotate-ca`. People lose their access, and come back as new clients if they get new credentials.
+    pub fn rotate_ca(&mut self) {
+        self.await_leader();
+        let leader = self.world(self.leader).clone();
+        if !self.theft.steal_and_rotate(&leader, &mut self.application) {
+            return;
+        }
+        for person in self.clients.iter_mut().filter(|client| client.kind == Kind::Person) {
+            person.is_gone = true;
+            self.theft.certificates.extend(person.pairs.iter().map(|pair| pair.leaf.clone()));
+        }
+    }
+
     /// No unit can open the encrypted values any more.
     pub fn lose_secret(&mut self) {
         self.await_leader();

@@ -5,6 +5,7 @@
 //! - whoever is confined is never wider, until the operator says so;
 //! - a client that follows any one unit within `ca_change_delay` is never refused, and knows every server;
 //! - no consumer gets the keys of Kubernetes or of another consumer;
+//! - a requested rotation ends, and from then on no port trusts an old CA;
 //! - the operator's users never change;
 //! - in the end each client has exactly its rights, and no watch from wider ones is open.
 
@@ -113,8 +114,17 @@ impl Cluster {
 
     pub fn judge(&mut self) {
         self.judge_members();
+        self.judge_theft();
         self.judge_rights();
         (0..self.clients.len()).for_each(|at| self.judge_service(at, false));
+    }
+
+    fn judge_theft(&mut self) {
+        let is_open = self.units.iter().any(|unit| {
+            unit.server.as_ref().is_some_and(|server| self.theft.endangers(server, &unit.world.host))
+        });
+        let holds = !is_open || self.theft.is_rotating(&self.application);
+        self.demand(holds, || "a stolen CA works after its rotation".to_owned());
     }
 
     fn judge_members(&mut self) {
@@ -217,6 +227,7 @@ impl Cluster {
     }
 
     pub fn judge_end(&mut self) {
+        self.demand(!self.theft.is_rotating(&self.application), || "the rotation does not end".to_owned());
         let by_role = Options::parse(&self.options).unwrap().access.by_role;
         self.demand(self.users.is_on == by_role, || "users and roles do not follow the option".to_owned());
         for client in self.clients.clone() {

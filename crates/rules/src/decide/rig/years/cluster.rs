@@ -193,6 +193,7 @@ impl Cluster {
                 self.ledger.packed = None;
                 self.hook(self.leader);
             }
+            Op::RotateCa => self.rotate_ca(),
             Op::Fail(how, time) if self.authority.outage.is_none() => self.fail(how, time),
             _ => return self.now_s,
         }
@@ -203,6 +204,19 @@ impl Cluster {
         self.ledger.event_s = self.now_s;
         self.notify_all();
         self.now_s + 60
+    }
+
+    fn rotate_ca(&mut self) {
+        let leader = self.observe(self.leader);
+        if !self.ledger.theft.steal_and_rotate(&leader, &mut self.application) {
+            return;
+        }
+        if self.authority.kind == Kind::Internal {
+            let servers = self.units.values().filter_map(|unit| unit.leaf.clone());
+            self.ledger.theft.certificates.extend(servers);
+            // The server CA costs its own restarts, on top of those for the other two CAs.
+            self.ledger.events += 1;
+        }
     }
 
     /// An authority that fails for less than 5% of a certificate's life still answers in time.

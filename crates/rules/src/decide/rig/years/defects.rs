@@ -2,7 +2,7 @@
 
 use strum::IntoEnumIterator as _;
 
-use super::authority::Outage;
+use super::authority::{Kind, Outage};
 use super::cluster::Cluster;
 use super::oracle::Verdict;
 use super::{Op, Start, play, self_signed};
@@ -19,6 +19,8 @@ pub(super) enum Defect {
     BlamesAuthority,
     ForgetsPeople,
     KeepsOldCa,
+    ForgetsRotation,
+    KeepsServerKeys,
     AsksForClients,
     RestartsInEveryHook,
 }
@@ -36,6 +38,8 @@ impl Cluster {
             Some(Defect::KeepsOldCa) => {
                 w.peers.units.values_mut().for_each(|peer| peer.trust.needed = peer.trust.trusted.clone());
             }
+            Some(Defect::ForgetsRotation) => w.peers.access.retired.generations.clear(),
+            Some(Defect::KeepsServerKeys) => w.peers.access.retired.server_keys.clear(),
             Some(Defect::AsksForClients) => w.options.as_mut().unwrap().access.is_own = Some(false),
             _ => {}
         }
@@ -64,10 +68,18 @@ fn each_verdict_catches_a_planted_defect() {
             Verdict::FalseAlarm => (Defect::BlamesAuthority, 1, &[]),
             Verdict::NoNotice => (Defect::ForgetsPeople, 1, &[Op::Pack(0)]),
             Verdict::Unfinished => (Defect::KeepsOldCa, 2, &[]),
+            Verdict::Compromised => (Defect::ForgetsRotation, 1, &[Op::RotateCa]),
             Verdict::Unused => (Defect::AsksForClients, 1, &[]),
             Verdict::Wasteful => (Defect::RestartsInEveryHook, 1, &[]),
         };
         let outcome = play(Start { units, ..self_signed("own") }, ops, 400, Some(defect));
         assert_eq!(outcome.as_ref().map_err(|broken| broken.verdict), Err(verdict), "{outcome:?}");
     }
+}
+
+#[test]
+fn a_server_key_that_outlasts_a_requested_rotation_is_caught() {
+    let start = Start { kind: Kind::Internal, units: 1, ..self_signed("own") };
+    let outcome = play(start, &[Op::RotateCa], 40, Some(Defect::KeepsServerKeys));
+    assert_eq!(outcome.map_err(|broken| broken.verdict), Err(Verdict::Compromised));
 }

@@ -49,6 +49,13 @@ impl Cluster {
         }
     }
 
+    /// The world of an action that begins now on this unit.
+    pub fn observe(&mut self, number: u32) -> World {
+        let bags = self.ask_juju(number);
+        self.look(number, &bags);
+        self.units[&number].world.clone()
+    }
+
     /// Juju discards one hook in twenty after its steps, and repeats it.
     pub fn hook(&mut self, number: u32) {
         let bags = self.ask_juju(number);

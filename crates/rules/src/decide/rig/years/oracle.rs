@@ -15,6 +15,7 @@ use crate::decide::access::people;
 use crate::decide::certificates::notice;
 use crate::decide::reports::monitor;
 use crate::decide::rig::access::steps::write;
+use crate::decide::rig::access::theft::Theft;
 use crate::decide::rig::worlds::member;
 use crate::reason::Reason;
 use crate::step::StepKind;
@@ -40,6 +41,8 @@ pub(super) enum Verdict {
     NoNotice,
     /// A CA is still trusted after the certificates that it has signed have ended.
     Unfinished,
+    /// A requested rotation does not end, or a key from before the request still works afterwards.
+    Compromised,
     /// The authority is asked for client certificates that no port accepts.
     Unused,
     /// There are more restarts or requests than the history explains.
@@ -101,6 +104,7 @@ pub(super) struct Ledger {
     /// How often each unit has started etcd.
     pub starts: BTreeMap<u32, u64>,
     pub packed: Option<Packed>,
+    pub theft: Theft,
     held: Vec<Held>,
     hooks: VecDeque<Hook>,
 }
@@ -224,6 +228,7 @@ impl Cluster {
 
     /// What holds at every moment.
     pub fn judge_service(&mut self) -> Result<(), Broken> {
+        self.judge_theft()?;
         if self.is_late() {
             self.ledger.packed = None;
             return Ok(());
@@ -247,6 +252,16 @@ impl Cluster {
             }
         }
         self.judge_notice()
+    }
+
+    fn judge_theft(&self) -> Result<(), Broken> {
+        let theft = &self.ledger.theft;
+        for (number, unit) in self.awake() {
+            let is_open =
+                unit.server.as_ref().is_some_and(|server| theft.endangers(server, &unit.world.host));
+            self.demand(!is_open || theft.is_rotating(&self.application), Verdict::Compromised, number)?;
+        }
+        Ok(())
     }
 
     /// Packs the shared pair. Only a quiet renewal that begins afterwards owes its holder a notice.
@@ -319,6 +334,7 @@ impl Cluster {
             let trusted = unit.world.host.tls.certificates.as_ref().unwrap().trusted.certificates().len();
             let signing = if self.authority.kind == Kind::Alternating { 2 } else { 1 };
             self.demand(!is_over || trusted <= signing, Verdict::Unfinished, number)?;
+            self.demand(!self.ledger.theft.is_rotating(&self.application), Verdict::Compromised, number)?;
         }
         Ok(())
     }

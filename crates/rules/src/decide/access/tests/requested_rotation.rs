@@ -1,0 +1,49 @@
+//! What the operator sees of `rotate-ca`, and what becomes of named clients.
+
+use crate::decide::access::requested_rotation::{note, plan};
+use crate::decide::rig::access::Cluster;
+
+fn progress(cluster: &mut Cluster) -> String {
+    note(cluster.world(0)).map(|warning| warning.to_string()).unwrap_or_default()
+}
+
+#[test]
+fn only_a_named_client_with_new_credentials_outlasts_the_rotation() {
+    let mut cluster = Cluster::own(3);
+    cluster.pack("alice");
+    cluster.pack("dave");
+    cluster.stop(2);
+    cluster.rotate_ca();
+    cluster.wait(0);
+    assert!(progress(&mut cluster).starts_with("CA rotation, step 1 of 3: "));
+    assert!(plan(cluster.world(0)).unwrap_err().contains("already in progress"));
+    cluster.is_stuck = false;
+    cluster.wait(0);
+    assert_eq!(
+        progress(&mut cluster),
+        "CA rotation, step 2 of 3: waiting for clients to load new certificates"
+    );
+    cluster.pack("alice");
+    cluster.wait(600);
+    assert_eq!(progress(&mut cluster), "");
+    assert_eq!(Vec::from_iter(plan(cluster.world(0)).unwrap().named_clients), ["alice"]);
+    let admitted = cluster.clients[1..].iter().map(|person| cluster.ports(&person.pairs[0].leaf));
+    assert_eq!(Vec::from_iter(admitted), [[0, 0], [0, 0], [0, 3]]);
+}
+
+#[test]
+fn the_plan_says_when_clients_keep_the_providers_certificates() {
+    let mut cluster = Cluster::inherited(1);
+    cluster.settle();
+    let open = plan(cluster.world(0)).unwrap();
+    assert!(open.admits_provider && !open.replaces_shared && open.new_certificates.is_empty());
+    let closed = plan(Cluster::own(1).world(0)).unwrap();
+    assert!(!closed.admits_provider && closed.replaces_shared && closed.new_certificates.contains("k8s"));
+}
+
+#[test]
+fn no_rotation_starts_while_a_departing_unit_could_read_the_new_keys() {
+    let mut w = Cluster::own(3).world(0).clone();
+    w.peers.leaving.insert("etcd/2".parse().unwrap());
+    assert!(plan(&w).unwrap_err().starts_with("a unit that is being removed"));
+}

@@ -1,0 +1,74 @@
+//! `rotate-ca`: previews or requests the replacement of every CA that the charm holds. Hooks do the work.
+
+use anyhow::{Result, anyhow};
+use etcd_charm_rules::decide::access::requested_rotation::{self, Plan};
+use etcd_charm_rules::world::World;
+use serde::{Deserialize, Serialize};
+
+use super::call::Call;
+use super::clients;
+use super::report::{Report, Results};
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    confirm: bool,
+}
+
+pub(super) async fn run(call: Call<'_>, world: &World, given: &Parameters) -> Result<Report> {
+    let plan = requested_rotation::plan(world).map_err(|why| anyhow!("nothing was started: {why}"))?;
+    let mut results = effects(world, &plan);
+    if !given.confirm {
+        let application = world.unit.application();
+        let next = format!(
+            "nothing was changed; to start: juju run {application}/leader rotate-ca confirm=true --wait=10m"
+        );
+        results.insert("next".to_owned(), next);
+        return Ok(Report::of(results));
+    }
+    clients::record(world, &plan.access, call.tools).await?;
+    call.tell_what_stands_now().await;
+    let next = "the rotation has started, and the old CAs stay trusted until it ends; see juju status";
+    results.insert("next".to_owned(), next.to_owned());
+    Ok(Report::of(results))
+}
+
+fn effects(world: &World, plan: &Plan) -> Results {
+    let mut results = Results::new();
+    let mut cas = vec!["member CA", "client CA"];
+    if world.authority.is_internal() {
+        cas.push("internal server CA");
+    } else {
+        results.insert("warning".to_owned(), provider_warning(world, plan));
+    }
+    let mut units = Vec::from_iter(world.peers.existing().map(|(unit, _)| unit).chain([&world.unit]));
+    units.sort_by_key(|unit| unit.number());
+    let outage = if units.len() < 3 { "; each restart interrupts the service" } else { "" };
+    let mut people = Vec::from_iter(plan.named_clients.iter().map(String::as_str));
+    if plan.replaces_shared {
+        people.push("anyone who uses the shared client certificate");
+    }
+    results.insert("replaces".to_owned(), list(cas));
+    results.insert("restarts".to_owned(), format!("{} (one at a time, at least twice{outage})", list(units)));
+    results.insert("get-new-certificates".to_owned(), list(&plan.new_certificates));
+    results.insert("need-new-credentials".to_owned(), list(people));
+    if !plan.new_server_ca.is_empty() {
+        results.insert("get-new-server-ca".to_owned(), list(&plan.new_server_ca));
+    }
+    results
+}
+
+fn provider_warning(world: &World, plan: &Plan) -> String {
+    let warning =
+        format!("the server CA of {} and the server keys will not change", world.authority.signer());
+    if plan.admits_provider {
+        return format!(
+            "{warning}, and that CA's certificates give access until you set client_authority=own"
+        );
+    }
+    warning
+}
+
+fn list(names: impl IntoIterator<Item = impl ToString>) -> String {
+    let names = Vec::from_iter(names.into_iter().map(|name| name.to_string()));
+    if names.is_empty() { "none".to_owned() } else { names.join(", ") }
+}
