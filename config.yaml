@@ -204,7 +204,9 @@ options:
   debug:
     type: boolean
     default: false
-    description: Log at debug level. This costs performance and disk space.
+    description: |
+      Log at debug level. etcd then writes stored values, including Kubernetes Secrets, to the machine's journal. The
+      debug bundle and the charm's log for COS omit debug entries. Debug logging also costs performance and disk space.
   etcd_settings:
     type: string
     default: ""

@@ -76,9 +76,9 @@ async fn parts(context: &Context, look: &Result<Local>, now_s: u64) -> Vec<Part>
         ("certificates.txt", certificates),
         ("etcd.conf.yml", config),
         ("service.txt", state),
-        ("journal.txt", or_error(service.journal_tail(LINES).await)),
+        ("journal.txt", or_error(service.journal_tail(LINES, etcd::without_values).await)),
         ("metrics.txt", metrics),
-        ("backup-journal.txt", or_error(host::BACKUPS.service().journal_tail(LINES).await)),
+        ("backup-journal.txt", or_error(host::BACKUPS.service().journal_tail(LINES, str::to_owned).await)),
         ("backup-report.txt", or_error(backup_report())),
         ("files.txt", listing(&[COMMON, DATA, data, state::HOME])),
     ]

@@ -1,5 +1,5 @@
 //! Copies etcd's log from the journal to a file, since opentelemetry-collector reads only `/var/log/**/*log`.
-//! The file and its one predecessor are bounded.
+//! The file and its one predecessor are bounded, and contain no stored values.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
+use etcd_charm_ports::etcd::LogFilter;
 use etcd_charm_ports::host;
 use etcd_charm_ports::paths::LOGS;
 
@@ -16,11 +17,13 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 /// Appends the journal's new lines to the file, for ever. Of failures in a row, only the first is logged.
 pub(super) async fn copy() -> Result<()> {
     let (directory, cursor, mut has_failed) = (Path::new(LOGS), Path::new(LOGS).join("cursor"), false);
+    let mut filter = LogFilter::default();
     loop {
         let copied = async {
             fs::create_dir_all(directory)?;
             let lines = host::etcd_service().journal_since(&cursor).await?;
-            anyhow::Ok(append(&directory.join("etcd.log"), &lines, FILE_BYTES_MAX)?)
+            let lines = filter.apply(&String::from_utf8_lossy(&lines));
+            anyhow::Ok(append(&directory.join("etcd.log"), lines.as_bytes(), FILE_BYTES_MAX)?)
         };
         let error = copied.await.err();
         if let Some(error) = error.as_ref().filter(|_| !has_failed) {

@@ -185,7 +185,7 @@ fn words(log: &str) -> String {
 }
 
 async fn log() -> String {
-    let journal = host::etcd_service().journal_tail(LINES).await;
+    let journal = host::etcd_service().journal_tail(LINES, etcd::without_values).await;
     journal.inspect_err(|error| tracing::warn!(%error, "cannot read etcd's log")).unwrap_or_default()
 }
 

@@ -57,6 +57,8 @@ fn prometheus_and_grafana_follow_the_cluster(kind: Kind) {
     let left = scraped(&model, "first/0");
     assert!(left.len() == 1 && left.is_subset(&targets), "{left:?}");
     assert!(cos.collected("etcd/0", "rules.json").contains("vector(1)"));
+    crate::debug_logging::no_value_leaves_the_unit(&model, "etcd/0", "debug=true");
+    model.reset("debug");
     model.remove_relation("collector", "etcd");
     model.configure("port=3379").settle(1);
     model.wait_all_idle();

@@ -29,6 +29,7 @@ mod checkup;
 mod crashes;
 mod csr;
 mod dashboards;
+mod debug_logging;
 mod defragmenting;
 mod deploying;
 mod diverging;

@@ -46,7 +46,7 @@ pub(super) async fn look(world: &World) -> Clients {
 }
 
 async fn rejected() -> Result<Vec<RejectedClient>> {
-    let journal = host::etcd_service().journal_tail(LOG_LINES).await?;
+    let journal = host::etcd_service().journal_tail(LOG_LINES, etcd::without_values).await?;
     Ok(etcd::rejected_clients(&journal, clock::now_s().saturating_sub(RECENT_S)))
 }
 

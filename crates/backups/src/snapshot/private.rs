@@ -75,7 +75,8 @@ impl Private<'_> {
         };
         tokio::select! {
             ended = server => {
-                let says = etcd::telling(&ended.context("cannot run etcd")?.stderr);
+                let log = etcd::without_values(&ended.context("cannot run etcd")?.stderr);
+                let says = etcd::telling(&log);
                 Err(anyhow!("etcd does not start on the data: {}", says.unwrap_or_default()))
             }
             // Boxed, since the compiler limits how deeply futures are nested.

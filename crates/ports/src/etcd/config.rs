@@ -263,6 +263,8 @@ pub struct OnDisk {
     /// The cluster's token.
     #[serde(rename = "initial-cluster-token")]
     pub token: Option<String>,
+    /// The lowest level that etcd logs.
+    pub log_level: Option<String>,
     /// Maximum size of the database in bytes; 0 for etcd's default.
     #[serde(deserialize_with = "null_is_default")]
     pub quota_backend_bytes: i64,

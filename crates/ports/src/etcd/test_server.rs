@@ -206,7 +206,7 @@ impl Server {
     pub async fn serving(mut self) -> Server {
         let served = eventually(|| self.client.confirm_quorum()).await;
         if let Err(error) = served {
-            let log = std::fs::read_to_string(self.dir.path().join("log")).unwrap_or_default();
+            let log = self.log();
             panic!("etcd does not serve ({:?}): {error}\n{log}", self.child.try_wait());
         }
         self
@@ -221,7 +221,12 @@ impl Server {
             () = tokio::time::sleep(patience) => false,
         };
         self.kill().await;
-        has_exited.then(|| std::fs::read_to_string(self.dir.path().join("log")).unwrap())
+        has_exited.then(|| self.log())
+    }
+
+    /// What the server has logged so far.
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.dir.path().join("log")).unwrap()
     }
 
     /// A client that has no connection from before a restart.
@@ -261,7 +266,7 @@ impl Server {
 
     /// What the server says it was started with: the fields of its first log line of that kind.
     pub fn started_with(&self) -> serde_json::Value {
-        let log = std::fs::read_to_string(self.dir.path().join("log")).unwrap();
+        let log = self.log();
         let lines = log.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
         let starting = |line: &serde_json::Value| line["msg"] == "starting an etcd server";
         lines.into_iter().find(starting).unwrap_or_else(|| panic!("no such line in\n{log}"))

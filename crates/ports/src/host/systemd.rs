@@ -202,12 +202,13 @@ impl Service {
         }
     }
 
-    /// The last lines of its log, at most 800 bytes each on average: for people, not for decisions.
-    pub async fn journal_tail(&self, lines: usize) -> Result<String> {
+    /// The last lines of its log, at most 800 bytes each on average. `filter` removes what must not leave the unit,
+    /// and gets the lines before they are cut to that size.
+    pub async fn journal_tail(&self, lines: usize, filter: fn(&str) -> String) -> Result<String> {
         let count = lines.to_string();
         let args = ["-u", &self.unit, "-n", &count, "--no-pager", "-o", "cat"];
         let output = Run::new("journalctl").args(args).output().await;
-        let text = output.with_context(|| self.cannot("read the log of"))?.text();
+        let text = filter(&output.with_context(|| self.cannot("read the log of"))?.text());
         Ok(text[text.ceil_char_boundary(text.len().saturating_sub(lines * LINE_BYTES))..].to_owned())
     }
 

@@ -32,6 +32,12 @@ reasons! {
             hour without an exit.",
         remedy: "Find the cause in the log. If etcd was killed by SIGKILL, look for the OOM killer in \
             `journalctl -k`, and add memory.";
+    DebugLogging
+        Active: "debug logging writes stored values to the journal",
+        flags: EndsByHook,
+        meaning: "At debug level, etcd logs the values that clients write, including Kubernetes Secrets. The \
+            debug bundle and the charm's log for COS omit them, but [the journal keeps them](../limits.md#access).",
+        remedy: "Set `debug=false`, and remove `log-level=debug` from `etcd_settings`, as soon as you can.";
     PlainHttp
         Active: "plain HTTP on 127.0.0.1:4001",
         flags: EndsByHook,

@@ -93,6 +93,7 @@ async fn damage_that_makes_etcd_exit_is_recognized() {
                 let copy = damaged_copy(data.path(), target, fault);
                 let server = Server::start_on(copy.path(), &binaries, settings.clone(), &pki);
                 let Some(log) = server.log_of_failed_start(Duration::from_secs(5)).await else { continue };
+                let log = crate::etcd::without_values(&log);
                 exits += 1;
                 if damage(&log).or_else(|| damage_in_wal(&copy.path().join("member/wal"))).is_none() {
                     let cause = crate::etcd::telling(&log).unwrap_or(log);

@@ -65,6 +65,7 @@ const CHECKS: &[Check] = &[
     Check::Full(untested_version),
     Check::Machine(kept::note),
     Check::Full(plain_http),
+    Check::Full(debug_logging),
     Check::Full(storage::stays_note),
     Check::FullList(ignored_options::all),
 ];
@@ -125,6 +126,11 @@ pub(super) fn near_quota(w: &World) -> Option<Warning> {
 /// Whether etcd rejects writes because of its quota.
 fn is_full(w: &World) -> bool {
     w.etcd.alarms.known().is_some_and(|alarms| alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace))
+}
+
+/// The configuration file shows the level, whichever option has set it.
+fn debug_logging(w: &World) -> Option<Warning> {
+    (w.host.valid_config()?.log_level.as_deref() == Some("debug")).then_some(Warning::DebugLogging)
 }
 
 /// The warning about named clients whose certificates need renewal.
