@@ -12,6 +12,7 @@
 //! - `diverged` says that a comparison has found this member's data wrong, or no majority for any.
 //! - `log` copies etcd's log from the journal to a file.
 
+mod confinement;
 mod health;
 mod log;
 mod metrics;
@@ -26,6 +27,9 @@ pub const ARGUMENT: &str = "monitor";
 
 /// Runs the tasks that the arguments name, until systemd stops the service.
 pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
+    if let Err(error) = confinement::restrict_reading() {
+        tracing::warn!("cannot give up read access to etcd's data: {error:#}");
+    }
     let mut settings = metrics::Settings::default();
     let mut tasks = Vec::new();
     for argument in arguments {

@@ -86,7 +86,10 @@ pub(super) async fn resume() -> Result<()> {
 fn unit(directory: Option<&str>) -> String {
     let lines = |path| (format!("RequiresMountsFor=\"{path}\"\n"), format!("ReadWritePaths=\"-{path}\"\n"));
     let (mounts, writable) = directory.map(lines).unwrap_or_default();
+    // The store may be in a home directory, possibly through a link.
+    let home = if directory.is_some() { "read-only" } else { "yes" };
     include_str!("../../templates/etcd-backup.service")
+        .replace("{home}", home)
         .replace("{mounts}", &mounts)
         .replace("{writable}", &writable)
 }

@@ -28,7 +28,7 @@ use crate::observe;
 use crate::servers::own_endpoints;
 
 /// For the files of the private server: out of etcd's reach, and gone after a boot.
-const SCRATCH_DIR: &str = "/run/etcd-charm.private";
+const SCRATCH_DIR: &str = "/run/etcd-charm.secrets/recovery";
 
 /// Everything that is needed, collected before anything is changed.
 pub(crate) struct Rebuild<'a> {

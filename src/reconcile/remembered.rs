@@ -15,8 +15,10 @@ use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::{Answers, Context, Memory, Tools};
 use serde::{Deserialize, Serialize};
 
-/// Lost at every boot. The databags in it contain keys.
-const NOTE: &str = "/run/etcd-charm.answers";
+/// Lost at every boot. The databags in it contain keys, so the services' sandboxes hide its directory.
+const NOTE: &str = "/run/etcd-charm.secrets/answers";
+/// Earlier versions left their note here, where the services can read it.
+const EXPOSED_NOTE: &str = "/run/etcd-charm.answers";
 
 /// In the charm's directory: makes every hook also ask Juju for remembered answers, and fail if they differ.
 /// Only tests put it there.
@@ -34,6 +36,16 @@ struct Note {
     /// Since when everything in it has been valid (Unix time, in seconds).
     since_s: u64,
     answers: Answers,
+}
+
+impl Note {
+    fn write(&self, path: &Path) -> Result<()> {
+        if let Some(directory) = path.parent() {
+            files::make_missing_dir(directory, 0o700)?;
+        }
+        files::write_atomic(path, &serde_json::to_vec(self)?, 0o600)?;
+        Ok(())
+    }
 }
 
 /// What a note belongs to, as text: if any of it has changed, the note is void.
@@ -62,6 +74,7 @@ pub struct Hook {
 /// Removes the note, so that only a hook that reaches [`Hook::keep`] leaves one. An action asks for
 /// everything, and leaves none.
 pub fn begin(context: &Context, tools: &Tools) -> Result<Hook> {
+    files::remove_if_exists(EXPOSED_NOTE)?;
     begin_at(Path::new(NOTE), context, tools, clock::now_s())
 }
 
@@ -106,8 +119,7 @@ impl Hook {
             return Ok(());
         }
         let note = Note { bound: self.bound, since_s: self.since_s, answers };
-        let written = serde_json::to_vec(&note).map_err(anyhow::Error::from);
-        if let Err(error) = written.and_then(|text| Ok(files::write_atomic(&self.note, &text, 0o600)?)) {
+        if let Err(error) = note.write(&self.note) {
             tracing::debug!(error = %error, "could not cache Juju's responses");
         }
         Ok(())

@@ -1,6 +1,8 @@
 //! The most important scenarios on booted machines with real systemd and real snapd, to cover what stand-ins
 //! cannot. `.config/nextest.toml` has the long list of tests that also run there.
 
+mod sandboxes;
+
 use crate::OLD;
 use crate::sim::{Kind, Model, Writer, wait_until};
 use crate::sources::{bring, deploy, folder, options, pid, release, set};

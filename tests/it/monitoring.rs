@@ -76,7 +76,7 @@ fn a_named_clients_certificate_is_a_warning_until_it_is_renewed(model: &Model) {
     // The access list then says that the certificate was issued for a year.
     let backdate = r#"r=$(relation-ids cluster); issued=$(($(date +%s) - 355 * 86400 - 3600))
         list=$(relation-get -r $r --app access etcd | sed -E "s/(issued-s.:)[0-9]+/\1$issued/")
-        relation-set -r $r --app access="$list"; rm -f /run/etcd-charm.status /run/etcd-charm.answers"#;
+        relation-set -r $r --app access="$list"; rm -f /run/etcd-charm.status /run/etcd-charm.secrets/answers"#;
     model.exec("etcd/0", backdate);
     assert_as_documented(model, "etcd/0", "An expiring certificate");
     check(model, CERTIFICATES, 1, "WARNING: the client certificate of alice expires in 9 days");

@@ -77,7 +77,7 @@ fn a_member_stays_where_it_is_in_the_hooks_of_a_relation_across_models() {
     let before = (model.etcd_config("etcd/0"), model.server_pid("etcd/0"));
     // The first hook gets a certificate for the public address, and a member moves only with that.
     for word in ["one", "two"] {
-        model.shell("etcd/0", "rm /run/etcd-charm.answers");
+        model.shell("etcd/0", "rm /run/etcd-charm.secrets/answers");
         model.exec("consumer/0", &format!("relation-set -r $(relation-ids db) word={word}"));
         model.wait_all_idle();
         assert_eq!((model.etcd_config("etcd/0"), model.server_pid("etcd/0")), before);

@@ -114,6 +114,8 @@ fn nspawn(spec: &BootSpec) -> Command {
         .env("SYSTEMD_NSPAWN_API_VFS_WRITABLE", "1")
         .args(["--quiet", "--boot", "--keep-unit", "--register=no", "--capability=all", "--console=pipe"])
         .args(["--resolv-conf=off", "--timezone=off", "--link-journal=no"])
+        // On a real machine, a program can restrict itself with Landlock.
+        .arg("--system-call-filter=landlock_create_ruleset landlock_add_rule landlock_restrict_self")
         .arg(format!("--bind={FUSE}"))
         .arg(format!("--machine={}", spec.record.hostname))
         .arg(format!("--hostname={}", spec.record.hostname))

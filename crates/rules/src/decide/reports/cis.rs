@@ -106,7 +106,8 @@ fn has_own_user(data: &DataDirectory) -> Outcome {
             data.path
         )),
         DataOwner::Root => Outcome::Warn(
-            "it belongs to root, because etcd runs as root in its snap or sandbox; do not change the owner"
+            "it belongs to root, because etcd runs as root in its snap or sandbox, which a refresh back \
+             to an earlier charm needs; kube-bench fails this check, but do not change the owner"
                 .to_owned(),
         ),
         DataOwner::Other(id) => {

@@ -88,7 +88,9 @@ pub(crate) fn unit(w: &World) -> Option<String> {
     if is_related(w, Endpoint::CosAgent) {
         arguments += " log";
     }
-    Some(include_str!("../../../../../templates/etcd-monitor.service").replace("{arguments}", &arguments))
+    let member = w.host.tls.port_trust.member.as_ref().map_or("none", |certificate| &certificate.fingerprint);
+    let template = include_str!("../../../../../templates/etcd-monitor.service");
+    Some(template.replace("{member}", member).replace("{arguments}", &arguments))
 }
 
 /// Where the service listens for a related Prometheus: at this port, on the same addresses as etcd's client port.
