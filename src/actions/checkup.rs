@@ -46,12 +46,13 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         (sync, verdict, usage::with_history(&world.host, USAGE_TIMEOUT, tools).await)
     };
     // One after another, the timeouts of an unreachable store and member would outlast `juju run`.
-    let ((sync, data, usage), is_store_shared, stored, missing_keys, kubernetes, with_links) = tokio::join!(
+    let ((sync, data, usage), is_store_shared, stored, missing_keys, kubernetes, users, with_links) = tokio::join!(
         Box::pin(members),
         measure(is_shared),
         stored(world, tools),
         Box::pin(missing_keys(world)),
         kubernetes(world),
+        Box::pin(super::clients::users(world)),
         Box::pin(observe::with_contacts(world.clone()))
     );
     let measured = Measured {
@@ -61,6 +62,7 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         missing_keys: missing_keys.into(),
         kubernetes: kubernetes.into(),
         data,
+        users,
     };
     let checks = checkup::all(&with_links, &measured);
     let open = checks.iter().filter(|check| check.finding.is_some()).count();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Error, Result};
+use etcd_charm_ports::etcd::Users;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::{times, tls};
 use etcd_charm_rules::decide::access::listing::{self, Listed};
@@ -21,11 +22,16 @@ pub(crate) struct Revoke {
     name: String,
 }
 
-pub(super) async fn list(world: &World) -> Report {
-    let users = match world.members() {
+/// etcd's users and roles. The world has them only on the leader.
+pub(super) async fn users(world: &World) -> Reading<Users> {
+    match world.members() {
         Some(_) => observe::ask_users(&Servers::voters(world), &world.host, false).await.into(),
         None => Reading::Unknown("no quorum is reachable".to_owned()),
-    };
+    }
+}
+
+pub(super) async fn list(world: &World) -> Report {
+    let users = users(world).await;
     let clients = listing::clients(world, &users);
     let commands =
         BTreeSet::from_iter(clients.iter().filter_map(|client| client.command_to_admit(&world.unit)));

@@ -16,6 +16,7 @@ pub use self::database::large_wal;
 pub use self::exposure::client_certificates;
 use crate::world::comparison::Verdict;
 use crate::world::{Reading, World};
+use etcd_charm_ports::etcd::Users;
 
 /// What the action finds out beyond the [`World`].
 #[derive(Debug, Clone)]
@@ -32,6 +33,8 @@ pub struct Measured {
     pub kubernetes: Reading<Kubernetes>,
     /// Whether all voters have the same data.
     pub data: Verdict,
+    /// etcd's users and roles.
+    pub users: Reading<Users>,
 }
 
 /// What the database shows of a Kubernetes API server.
@@ -147,7 +150,7 @@ pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
         check("backups-taken", backups::taken(w)),
         check("backups-keys", backups::keys(w, measured)),
         check("monitoring", exposure::monitoring(w)),
-        check("client-port", exposure::client_port(w)),
+        check("client-port", exposure::client_port(w, &measured.users)),
         check("compaction", database::compaction(w, measured)),
         // An upgrade should have backups behind it, and one to another minor version outdates a drill.
         check("etcd", cluster::version(w)),

@@ -8,6 +8,7 @@ use super::*;
 use crate::decide::Next;
 use crate::decide::rig::worlds::{consumer, converge_files, free, member, settled, three};
 use crate::options::Options;
+use crate::relations::access::{Grant, Holder};
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::step::Step;
 use crate::world::backups::{BackupReport, BackupService, Figures, PrivateKeys};
@@ -36,6 +37,7 @@ impl Scene {
             missing_keys: Reading::Known(Vec::new()),
             kubernetes: Reading::Known(Kubernetes::Compacting),
             data: Verdict::Same,
+            users: Reading::Known(Users::default()),
         };
         Scene { w, measured }
     }
@@ -114,6 +116,23 @@ fn what_is_counts_and_not_what_is_configured() {
         it.w.etcd.versions.remove(&MemberId(102));
     };
     assert_eq!(not_ok(stopped), ["links", "voters", "room", "etcd"]);
+}
+
+#[test]
+fn prometheus_is_named_until_etcd_restricts_it() {
+    let mut scene = Scene::ready_for_production();
+    let grant = Grant::new(Holder::Prometheus, "scraper-prometheus-5", "scraper");
+    scene.w.peers.access.grants.insert("prometheus-5".into(), grant);
+    let finding = scene.told("client-port");
+    assert!(
+        finding.starts_with("Prometheus (scraper-prometheus-5) can read and write all keys"),
+        "{finding}"
+    );
+    assert!(finding.ends_with("juju config etcd client_access=by_role"), "{finding}");
+    scene.measured.users = unknown();
+    assert!(scene.told("client-port").contains("may be able to"));
+    scene.measured.users = Reading::Known(Users { is_on: true, ..Users::default() });
+    assert_eq!(scene.told("client-port"), "ok");
 }
 
 #[test]
