@@ -79,8 +79,12 @@ fn save_cas(model: &Model, unit: &str) {
     }
     save("servers", &application_data(model, unit, "authority-certificate"));
     // The internal CA's key is in the databag on Juju 2.9, and in a secret on later versions.
-    save("servers", &application_data(model, unit, "authority-key"));
-    save("servers", &model.exec(unit, "secret-get --label certificate-authority key 2>/dev/null || true"));
+    let mut key = application_data(model, unit, "authority-key");
+    if !key.contains("PRIVATE KEY") {
+        let secret = model.exec(unit, "secret-get --label certificate-authority --peek --format=json");
+        key = serde_json::from_str::<Value>(&secret).unwrap()["key"].as_str().unwrap().to_owned();
+    }
+    save("servers", &key);
 }
 
 /// Signs a new certificate with each saved CA, and lists the ports of all members that accept one of those or Alice's.
