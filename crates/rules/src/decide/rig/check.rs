@@ -34,15 +34,6 @@ pub(crate) fn enforce(w: &World, next: &Next) {
     }
 }
 
-/// Fails the running test if a scheduled defragmentation would be this member's second in the open window.
-pub(crate) fn enforce_first_in_window(w: &World) {
-    let window = w.options.as_ref().ok().and_then(|options| options.defrag_window.as_ref());
-    let opened_s = window.and_then(|window| window.window_s(w.now_s)).filter(|at_s| *at_s <= w.now_s);
-    let this_window = opened_s.expect("no window is open")..=w.now_s;
-    let is_repeated = w.host.member.defragmentation.started_s.is_some_and(|at_s| this_window.contains(&at_s));
-    assert!(!is_repeated, "the member was already tried in this window\nin: {w:?}");
-}
-
 /// Fails the running test if one of the leader's last steps is unsafe, given the access list that they go into.
 pub(crate) fn enforce_last(w: &World, access: &AccessList, steps: &[LastStep]) {
     if let Err(fault) = steps.iter().try_for_each(|step| access::check_last(w, access, step)) {

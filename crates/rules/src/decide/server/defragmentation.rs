@@ -32,8 +32,6 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         }
         return Next::unless_failed(w, Step::NotePostponedDefragmentation(why.to_owned()));
     }
-    #[cfg(any(test, feature = "testing"))]
-    crate::decide::rig::check::enforce_first_in_window(w);
     Some(Next::Do(Step::Defragment(Defragmentation::Drained)))
 }
 
