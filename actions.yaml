@@ -486,9 +486,16 @@ compact:
 defrag:
   description: |
     Defragment the databases of all members while they run, one at a time and with the raft leader last. Requests to a
-    member wait or fail while it is being defragmented; with three or more members, `restart defrag=true` avoids this.
+    member wait or fail while it is being defragmented; `local=true` avoids this.
     The action runs only if all members are healthy and no member is joining, or if the database is full.
-  params: {}
+  params:
+    local:
+      type: boolean
+      default: false
+      description: |
+        Set to true to defragment only this unit's member, as `defrag_window` does. The member keeps running but refuses
+        clients, so they use the other members. If you run the action on several units, they take turns. This needs the
+        `nftables` package, a healthy cluster, and no alarm. With a single member, the parameter makes no difference.
   additionalProperties: false
 maintain:
   description: |
@@ -564,9 +571,8 @@ restart:
       type: boolean
       default: false
       description: |
-        Set to true to defragment the member's database after the restart. The member refuses clients meanwhile, so they
-        use the other members and do not wait. This needs the `nftables` package, a healthy cluster of three or more
-        members, and no alarm.
+        Set to true to follow the restart with `defrag local=true`, which by itself needs no restart. This needs a
+        healthy cluster of three or more members, and no alarm.
   additionalProperties: false
 retry-change:
   description: |

@@ -132,7 +132,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS, || Ok(())).await?),
         Step::MakeDataDirectories => Ok(files::make_data_directories(&world.host.disk.place)?),
         Step::RewriteDatabase => defragment::rewrite_database(world).await,
-        Step::Defragment(mode) => Box::pin(defragment::own_member(*mode, world, tools)).await,
+        Step::Defragment => Box::pin(defragment::own_member(world, tools)).await,
         Step::NotePostponedDefragmentation(why) => {
             Ok(world.host.member.defragmentation.save_postponed(why)?)
         }

@@ -65,7 +65,7 @@ pub(crate) enum Action {
     Compact(compact::Parameters),
     CreateBackup(backups::Create),
     Debug,
-    Defrag,
+    Defrag(defrag::Parameters),
     Downgrade(downgrade::Parameters),
     Health,
     Install,
@@ -115,8 +115,9 @@ impl Action {
             | RetryChange
             | Restart(_)
             | ReplaceData(_)
-            | RotateCa(_) => Follows::OwnHook,
-            AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups(_) | VerifyBackup(_) | Defrag
+            | RotateCa(_)
+            | Defrag(_) => Follows::OwnHook,
+            AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups(_) | VerifyBackup(_)
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)
             | RestoreKeys(_) | CisBenchmark(_) => Follows::Nothing,
         }
@@ -166,10 +167,7 @@ impl Action {
                 report
             }
             Action::Debug => debug::run(context, &machine().await, tools).await,
-            Action::Defrag => {
-                let world = world.as_ref().ok().map(|seen| &seen.world);
-                defrag::run(unit, &machine().await?, world, tools).await
-            }
+            Action::Defrag(given) => Box::pin(defrag::run(call, &world?, &given)).await,
             Action::Downgrade(given) => {
                 let leader = call.on_leader(world?, "downgrade the cluster", "", given.check)?;
                 downgrade::run(&leader, &given, tools).await

@@ -6,17 +6,17 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{Client, Error, MemberStatus, Taken, patience};
-use etcd_charm_ports::host::{self, disk, files, record};
+use etcd_charm_ports::host::{disk, files, record};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::reason::Reason;
-use etcd_charm_rules::step::{Defragmentation, Step};
+use etcd_charm_rules::step::Step;
 use etcd_charm_rules::world::restart_safety::{may_hold_lock, why_not_restart};
 use etcd_charm_rules::world::{World, room};
 
 use super::membership::{another, own};
-use super::restart::{serve_again, under_restart_lock, while_running};
-use super::{StepError, drain, other_voters};
+use super::restart::while_running;
+use super::{StepError, drain};
 use crate::observe;
 use crate::servers::ClusterLock;
 
@@ -25,26 +25,19 @@ const CATCH_UP: Duration = Duration::from_secs(60);
 pub(crate) const LOOK_FIRST: &str = "run the health action, and retry once all members are healthy";
 /// Has the time until which the Nagios checks in `templates/` expect no response from the server (Unix time, in seconds).
 const PLANNED_STOP_FILE: &str = "/run/etcd-charm.planned-stop";
-const ABANDONED: &str = "another member stopped serving, so the defragmentation was abandoned";
 const INTERRUPTED: &str = "the attempt was interrupted";
 const STILL_FRAGMENTED: &str = "the file is fragmented again; choose a quieter time";
 
 /// Defragments this unit's member, and records the outcome.
-pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Tools) -> Result<(), StepError> {
+pub(super) async fn own_member(world: &World, tools: &Tools) -> Result<(), StepError> {
     let mut attempt = world.host.member.defragmentation.clone();
-    let outcome = under_locks(mode, world, async |status| {
+    let outcome = under_locks(world, async |status| {
         confirm_members(world).await?;
-        let progress = Reason::in_progress(Step::Defragment(mode).to_string());
+        let progress = Reason::in_progress(Step::Defragment.to_string());
         tools.status_set(&progress.status()).await.context("cannot set the status")?;
         attempt.started_s = Some(clock::now_s());
         attempt.save_with(Some(INTERRUPTED.to_owned()))?;
-        in_planned_stop(status, async {
-            if mode == Defragmentation::AfterRestart {
-                restart(world).await?;
-            }
-            Box::pin(drain::without_clients(world, shrink(world))).await
-        })
-        .await
+        in_planned_stop(status, Box::pin(drain::without_clients(world, shrink(world)))).await
     })
     .await;
     if !matches!(outcome, Err(StepError::Retry(_)))
@@ -58,7 +51,6 @@ pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Too
 /// The maintenance lock keeps actions away, the database's lock snapshots, and the restart lock upgrades and other
 /// units. All are held through another member, which keeps serving.
 async fn under_locks(
-    mode: Defragmentation,
     world: &World,
     work: impl AsyncFnOnce(&MemberStatus) -> Result<(), StepError>,
 ) -> Result<(), StepError> {
@@ -73,11 +65,7 @@ async fn under_locks(
     let outcome = async {
         let saving = || StepError::Retry("a snapshot of this member is being saved".to_owned());
         let database = client.lock_database(status).await?.ok_or_else(saving)?;
-        let work = async || Box::pin(work(status)).await;
-        let outcome = match mode {
-            Defragmentation::Drained => while_running(world, work).await,
-            Defragmentation::AfterRestart => under_restart_lock(world, work).await,
-        };
+        let outcome = while_running(world, async || Box::pin(work(status)).await).await;
         database.release().await;
         outcome
     }
@@ -127,25 +115,16 @@ async fn confirm_members(world: &World) -> Result<(), StepError> {
     Ok(())
 }
 
-/// Keeps Nagios quiet for as long as a restart and a defragmentation may take.
+/// Keeps Nagios quiet for as long as the member may take to defragment and catch up.
 async fn in_planned_stop(
     status: &MemberStatus,
     work: impl Future<Output = Result<(), StepError>>,
 ) -> Result<(), StepError> {
-    let deadline_s = clock::now_s() + 2 * patience(status.db_size_bytes).as_secs();
+    let deadline_s = clock::now_s() + (patience(status.db_size_bytes) + CATCH_UP).as_secs();
     record::write_file(PLANNED_STOP_FILE, deadline_s.to_string(), 0o644)?;
     let outcome = work.await;
     record::remove(PLANNED_STOP_FILE)?;
     outcome
-}
-
-/// The restart comes first, because a member that misses too many writes gets the raft leader's fragmented file. systemd
-/// completes it even if the action is cancelled.
-async fn restart(world: &World) -> Result<(), StepError> {
-    host::etcd_service().restart().await?;
-    serve_again(world).await?;
-    other_voters::confirm_all_serve(&other_voters::clients(world)?).await.context(ABANDONED)?;
-    check_disk_space(world, &own(world).await?.status().await?)
 }
 
 /// The reserve is larger than for a full database, because the write-ahead log keeps growing.

@@ -25,7 +25,7 @@ pub(super) fn clients(world: &World) -> Result<Vec<Client>> {
     Ok(clients)
 }
 
-pub(super) async fn confirm_all_serve(clients: &[Client]) -> Result<(), etcd::Error> {
+async fn confirm_all_serve(clients: &[Client]) -> Result<(), etcd::Error> {
     let read_all = async || try_join_all(clients.iter().map(Client::confirm_quorum)).await;
     insist(READ_RETRY_TIME, read_all).await.map(drop)
 }

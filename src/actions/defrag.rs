@@ -2,39 +2,52 @@
 //! last, since a member serves nothing meanwhile; only while all members are healthy and none is joining, unless
 //! the database is full; under the restart lock, and never while a snapshot streams from that member.
 
+pub(super) mod local;
+
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use etcd_charm_ports::etcd::{AlarmKind, Client, Error, Lock, Member, MemberId, MemberStatus};
 use etcd_charm_ports::host::disk::human;
-use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::decide::server::defragmentation;
-use etcd_charm_rules::world::World;
+use serde::{Deserialize, Serialize};
 
+use super::call::{Call, Seen};
 use super::cluster::{Cluster, Exclusive, Surveyed, Targets, name, release, why_no_room};
 use super::report::{Report, Results};
 use crate::act::{self, LOOK_FIRST};
-use crate::observe::Local;
+use crate::observe;
 use crate::servers::ClusterLock;
 
 /// Time for an election.
 const SETTLE: Duration = Duration::from_secs(60);
 
-pub(super) async fn run(
-    unit: &UnitName,
-    look: &Local,
-    world: Option<&World>,
-    tools: &Tools,
-) -> Result<Report> {
-    let cluster = Cluster::reach_to_defragment(look).await?;
-    let exclusive = cluster.exclusively(unit).await?;
-    let mut report = roll(&cluster, &exclusive, tools).await;
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    local: bool,
+}
+
+pub(super) async fn run(call: Call<'_>, seen: &Seen, given: &Parameters) -> Result<Report> {
+    let world = &seen.world;
+    // The clients of a single member have no other member to use, so `local` makes no difference.
+    let is_alone = world.own_voter().is_some() && world.last_known().len() == 1;
+    if given.local && !is_alone {
+        return Box::pin(local::run(call, seen)).await;
+    }
+    let cluster = Cluster::reach_to_defragment(&observe::local().await?).await?;
+    let exclusive = cluster.exclusively(&world.unit).await?;
+    let mut report = roll(&cluster, &exclusive, call.tools).await;
     exclusive.release().await;
-    if let Some(command) = world.and_then(defragmentation::offline_command) {
+    if given.local {
+        call.tell_what_stands_now().await;
+    }
+    if !is_alone && let Some(command) = defragmentation::local_command(world) {
         let advice =
-            "requests to a member wait while this action defragments it; offline-command avoids that";
-        report.results.insert("advice".to_owned(), advice.to_owned());
+            format!("requests to a member wait while this action defragments it; to avoid that: {command}");
+        report.results.insert("advice".to_owned(), advice);
+        // Scripts read the command from this key, although no member goes offline.
         report.results.insert("offline-command".to_owned(), command);
     }
     Ok(report)

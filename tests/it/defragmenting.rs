@@ -6,6 +6,7 @@ use crate::sim::{Model, wait_until};
 use crate::snapshots::fill;
 
 pub const RESTART: [&str; 2] = ["restart", "defrag=true"];
+const LOCAL: [&str; 2] = ["defrag", "local=true"];
 const DATA: &str = "/var/snap/etcd/current";
 const LAST_ATTEMPT: &str = "/var/lib/etcd-charm/defragmentation.json";
 /// More than the size below which `defrag_window` skips a member.
@@ -62,7 +63,7 @@ pub fn on_schedule(model: &Model, below_mib: u64) {
     assert!(!model.log().contains("requests to this member will wait"));
 }
 
-/// Runs a printed command, which must replace the server and the database file of every unit.
+/// Runs a printed command, which must replace the database file of every unit, and no server.
 pub fn on_request(model: &Model, command: &str) {
     let units = model.units("etcd");
     let state = |unit: &String| (model.server_pid(unit), created(model, unit));
@@ -70,9 +71,19 @@ pub fn on_request(model: &Model, command: &str) {
     model.paste(command);
     for (unit, (server, file)) in units.iter().zip(before) {
         let (new_server, new_file) = state(unit);
-        assert!(new_server != server && new_file != file, "{unit} was not restarted and defragmented");
+        assert_eq!(new_server, server, "{unit} was restarted");
+        assert_ne!(new_file, file, "{unit} was not defragmented");
     }
     model.check_all().settle(units.len());
+}
+
+/// `restart defrag=true` must replace both the server and the database file.
+pub fn after_restart(model: &Model, unit: &str) {
+    let server = model.server_pid(unit);
+    let file = created(model, unit);
+    assert!(model.run_action(unit, &RESTART)["after-bytes"].is_string());
+    assert_ne!(model.server_pid(unit), server);
+    assert_ne!(created(model, unit), file);
 }
 
 /// The identity of the database file.
@@ -196,7 +207,7 @@ mod long {
 
         model.shell(UNIT, "rm $(command -v nft)");
         let file = created(model, UNIT);
-        assert!(model.run_action(UNIT, &RESTART)["warning"].to_string().contains("nftables"));
+        assert!(model.run_action(UNIT, &LOCAL)["warning"].to_string().contains("nftables"));
         assert_ne!(created(model, UNIT), file);
         assert!(model.shown(UNIT).contains("install the nftables package"));
 

@@ -235,6 +235,7 @@ fn defragmenting_does_not_stop_clients(model: &Model) {
     assert_ne!(model.raft_leader(&model.units("etcd")), leader, "leadership was handed over");
     model.run_action(&leader, &["maintain"]);
     defragmenting::on_request(model, results["offline-command"].as_str().unwrap());
+    defragmenting::after_restart(model, &leader);
     writer.stop(GAP_MS);
 }
 

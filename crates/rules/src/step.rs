@@ -238,7 +238,7 @@ pub enum Step {
     RemoveMonitor,
     /// Return the unused space in this member's database to the disk.
     #[display("Defragmenting this member's database")]
-    Defragment(Defragmentation),
+    Defragment,
     /// Forget why the last defragmentation failed, because the file no longer needs one.
     #[display("Clearing the warning about a failed defragmentation")]
     ForgetFailedDefragmentation,
@@ -423,15 +423,6 @@ fn client_requests(make: &BTreeMap<Client, String>) -> String {
     format!("Creating keys and requests for client certificates: {}", names.join(", "))
 }
 
-/// How a member is defragmented.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Defragmentation {
-    /// The server keeps running and voting, but has no clients, so they use the other members.
-    Drained,
-    /// The same after a restart of the server.
-    AfterRestart,
-}
-
 /// Why a member is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Removal {
@@ -496,7 +487,6 @@ impl Step {
                 | Step::SwitchRelease(_)
                 | Step::RemoveSnap
                 | Step::MoveData { .. }
-                | Step::Defragment(Defragmentation::AfterRestart)
         )
     }
 }

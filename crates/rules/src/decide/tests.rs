@@ -451,7 +451,7 @@ fn a_filling_database_is_reported_before_it_is_full() {
     let healthy = "active Healthy with 3 known peers";
     assert_eq!(filled("10000000", 7_999_999, "30m"), healthy);
     let told = " (database at 80% of its quota: raise quota_backend_bytes, or run the compact action with \
-        physical=true and then defragment)";
+        physical=true and then defrag local=true)";
     assert_eq!(filled("10000000", 8_000_000, "30m"), format!("{healthy}{told}"));
     assert_eq!(filled("0", 1 << 30, "0"), healthy);
     let full = filled("0", 2 << 30, "0");

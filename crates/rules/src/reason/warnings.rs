@@ -45,16 +45,16 @@ reasons! {
         remedy: "Disable `bind_with_insecure_http` as soon as you can.";
     Filling { percent: u64 = "85" }
         Active: "database at {percent}% of its quota: raise quota_backend_bytes, or run the compact action \
-            with physical=true and then defragment",
+            with physical=true and then defrag local=true",
         short: "database at {percent}% of its quota",
         next: "compact it, or raise quota_backend_bytes",
         flags: ThreatensCluster,
         meaning: "etcd is healthy, but will reject writes when the database reaches 100% of its quota.",
         remedy: "[Free space or raise the quota](../how-to/full-database.md).";
-    Fragmented { percent: u64 = "85", action: &'static str = "restart defrag=true" }
-        Active: "database at {percent}% of its quota, much of it unused: run {action}",
+    Fragmented { percent: u64 = "85" }
+        Active: "database at {percent}% of its quota, much of it unused: run defrag local=true",
         short: "database at {percent}% of its quota",
-        next: "run {action}",
+        next: "run defrag local=true",
         flags: ThreatensCluster,
         meaning: "etcd is healthy, but unused space in the database file counts toward the quota.",
         remedy: "[Defragment the members](../how-to/full-database.md#defragment-automatically), and set \
@@ -267,7 +267,7 @@ reasons! {
         meaning: "etcd is healthy, but this member's database keeps its unused space. The raft leader is \
             not defragmented either, because it waits for all other members.",
         remedy: "Fix the cause. The charm tries each member at most once per window. To retry sooner, run \
-            `restart defrag=true` or `defrag`. The warning lasts until the file is no longer fragmented.";
+            `defrag local=true`. The warning lasts until the file is no longer fragmented.";
     NoNftables
         Active: "defrag_window will delay clients: install the nftables package",
         meaning: "Without `nft`, the charm cannot keep clients away from this member while it is defragmented, \

@@ -1,4 +1,4 @@
-//! The last attempt to defragment this unit's member, in `defrag_window` or for `restart defrag=true`.
+//! The last attempt to defragment this unit's member, in `defrag_window` or on request.
 
 use anyhow::Result;
 use serde::{Deserialize, Serialize};

@@ -96,7 +96,7 @@ fn the_power_fails_at_every_sync_while_an_option_restarts_all_members() {
 }
 
 #[test]
-fn the_power_fails_at_every_sync_while_a_stopped_member_is_defragmented() {
+fn the_power_fails_at_every_sync_while_a_member_is_restarted_and_defragmented() {
     let model = cluster(3, &[]);
     let writer = Writer::deploy(&model);
     let members = model.member_ids(UNIT);

@@ -120,7 +120,7 @@ pub(super) fn near_quota(w: &World) -> Option<Warning> {
     if own.db_in_use_bytes > own.db_size_bytes / 4 * 3 {
         return Some(Warning::Filling { percent });
     }
-    Some(Warning::Fragmented { percent, action: defragmentation::gentlest_action(w) })
+    Some(Warning::Fragmented { percent })
 }
 
 /// Whether etcd rejects writes because of its quota.
@@ -210,16 +210,15 @@ mod tests {
 
     #[test]
     fn near_the_quota_a_fragmented_file_is_defragmented_without_delaying_clients() {
-        let advice = |members: usize, in_use_mib: i64| {
-            let mut w = settled(0, &three()[..members]);
+        let advice = |in_use_mib: i64| {
+            let mut w = settled(0, &three());
             let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!() };
             own.db_size_bytes = 1800 << 20;
             own.db_in_use_bytes = in_use_mib << 20;
             near_quota(&w).unwrap()
         };
-        assert_eq!(advice(3, 20), Warning::Fragmented { percent: 87, action: "restart defrag=true" });
-        assert_eq!(advice(2, 20), Warning::Fragmented { percent: 87, action: "defrag" });
-        assert_eq!(advice(3, 1700), Warning::Filling { percent: 87 });
+        assert_eq!(advice(20), Warning::Fragmented { percent: 87 });
+        assert_eq!(advice(1700), Warning::Filling { percent: 87 });
     }
 
     #[test]

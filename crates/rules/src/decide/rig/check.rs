@@ -21,7 +21,7 @@ use self::verdict::{Verdict, demand};
 use crate::decide::{Next, Waiting};
 use crate::relations::Endpoint;
 use crate::relations::access::AccessList;
-use crate::step::{Defragmentation, LastStep, Removal, Step};
+use crate::step::{LastStep, Removal, Step};
 use crate::world::{Data, Leadership, World};
 
 /// No hook waits longer than this, in milliseconds.
@@ -160,12 +160,10 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             w.host.daemons.waiting_log_s.is_some_and(|since_s| w.now_s >= since_s + 7 * 86_400),
             "it may be the only copy of recent revisions",
         ),
-        Step::Defragment(mode) => {
+        Step::Defragment => {
             let members = w.members().unwrap_or_default();
             let are_well = members.iter().all(|one| !one.learner && w.is_healthy(one.id));
             demand(members.len() > 1 && are_well, "the other members cannot stand in for this one")?;
-            let keeps_quorum = *mode == Defragmentation::Drained || members.len() > 2;
-            demand(keeps_quorum, "the others have no quorum without this member")?;
             demand(w.host.disk.deleted.is_none(), "only the running server has the data")?;
             demand(w.etcd.divergence.is_none(), "clients would move to a diverged member")?;
             demand(w.host.half_done().is_none() && !w.event.is_leaving(), "something else is under way")

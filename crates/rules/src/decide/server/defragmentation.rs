@@ -1,14 +1,14 @@
 //! When a unit defragments its own member: in the window that `defrag_window` sets, if the member needs it and with the
-//! raft leader last, or for `restart defrag=true`. Only in a healthy cluster of several members, in which nobody joins,
+//! raft leader last, or for `defrag local=true`. Only in a healthy cluster of several members, in which nobody joins,
 //! leaves or is upgraded; locks make it one at a time. A window takes each member out of service at most once.
 
 use etcd_charm_ports::etcd::MemberStatus;
 use etcd_charm_ports::juju::UnitName;
 
 use crate::decide::Next;
-use crate::decide::members::pause_plan;
+use crate::decide::disasters::restoring;
 use crate::reason::Warning;
-use crate::step::{Defragmentation, Step, StepKind};
+use crate::step::{Step, StepKind};
 use crate::world::World;
 
 const WINDOW_S: u64 = 3600;
@@ -32,7 +32,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         }
         return Next::unless_failed(w, Step::NotePostponedDefragmentation(why.to_owned()));
     }
-    Some(Next::Do(Step::Defragment(Defragmentation::Drained)))
+    Some(Next::Do(Step::Defragment))
 }
 
 fn why_postponed<'a>(w: &'a World, own: &MemberStatus) -> Option<&'a str> {
@@ -48,33 +48,27 @@ fn why_postponed<'a>(w: &'a World, own: &MemberStatus) -> Option<&'a str> {
     w.attempts.failed(StepKind::Defragment)
 }
 
-fn keeps_quorum_in_restart(w: &World) -> bool {
-    w.last_known().len() >= 3
+/// The command that defragments all members in turn while clients use the others. It does not work during an alarm.
+pub fn local_command(w: &World) -> Option<String> {
+    let units = w.peers.expected.as_ref().filter(|_| w.etcd.has_no_alarms())?;
+    let units = Vec::from_iter(units.iter().map(ToString::to_string));
+    Some(format!("juju run {} defrag local=true --wait=30m", units.join(" ")))
 }
 
-/// The action that defragments this unit's member with the least effect on clients.
-pub(crate) fn gentlest_action(w: &World) -> &'static str {
-    if keeps_quorum_in_restart(w) { "restart defrag=true" } else { "defrag" }
-}
-
-/// The command that defragments all members without their clients, if this cluster can do that now.
-pub fn offline_command(w: &World) -> Option<String> {
-    on_request(w).ok()?;
-    let units = Vec::from_iter(w.peers.expected.iter().flatten().map(ToString::to_string));
-    Some(format!("juju run {} restart defrag=true --wait=30m", units.join(" ")))
-}
-
-/// Why `restart defrag=true` is refused at once. Members that are down are no reason: they may be restarting too.
+/// Why a request is refused at once. Another member that does not serve is no reason, because it may have its turn.
 pub fn why_refused(w: &World) -> Option<String> {
     let unit = &w.unit;
-    if let Err(why) = pause_plan::restart(w) {
+    if let Some(why) = w.why_paused().or_else(|| w.host.why_half_done()).or_else(|| w.host.why_not_stop()) {
         return Some(why);
     }
-    if w.members().is_some() && !keeps_quorum_in_restart(w) {
-        return Some(format!(
-            "a cluster of one or two members has no quorum while a member is stopped; to defragment it online: \
-             juju run {unit} defrag --wait=30m"
-        ));
+    if w.own_voter().is_none() || w.event.is_leaving() || restoring::is_replaced(w) {
+        return Some(format!("{unit} has no serving member, or is being removed; see its status"));
+    }
+    if let Some(paused) = w.awaited_pause() {
+        return Some(format!("{paused} is paused; resume it first: {}", w.end_of_pause(paused)));
+    }
+    if w.etcd.divergence.is_some() {
+        return Some("clients could move to a member whose data has diverged; see juju status".to_owned());
     }
     let has_alarm = w.etcd.alarms.known().is_some_and(|alarms| !alarms.is_empty());
     has_alarm.then(|| {
@@ -82,7 +76,19 @@ pub fn why_refused(w: &World) -> Option<String> {
     })
 }
 
-/// The step for `restart defrag=true`, or why the action has to wait.
+/// Why `restart defrag=true` is refused before its restart. Unlike a plain restart, it never interrupts writes.
+pub fn why_restart_refused(w: &World) -> Option<String> {
+    if w.members().is_some_and(|members| members.len() < 3) {
+        return Some(format!(
+            "a cluster of one or two members has no quorum during a restart; to defragment without one: \
+             juju run {} defrag local=true --wait=30m",
+            w.unit
+        ));
+    }
+    why_refused(w)
+}
+
+/// The step for `defrag local=true`, or why the action has to wait.
 pub fn on_request(w: &World) -> Result<Step, String> {
     if let Some(why) = why_refused(w) {
         return Err(why);
@@ -90,13 +96,12 @@ pub fn on_request(w: &World) -> Result<Step, String> {
     if let Some(unit) = stopped_unit(w) {
         return Err(format!("{unit} is being defragmented"));
     }
-    if !is_calm(w) || w.event.is_leaving() || w.is_outdated() {
+    if !is_calm(w) || w.is_outdated() {
         return Err("a member is unhealthy, joining, leaving or being upgraded".to_owned());
     }
-    let step = Step::Defragment(Defragmentation::AfterRestart);
     #[cfg(any(test, feature = "testing"))]
-    crate::decide::rig::check::enforce(w, &Next::Do(step.clone()));
-    Ok(step)
+    crate::decide::rig::check::enforce(w, &Next::Do(Step::Defragment));
+    Ok(Step::Defragment)
 }
 
 fn is_calm(w: &World) -> bool {
@@ -152,9 +157,6 @@ mod tests {
     use crate::options::Calendar;
     use crate::world::{Health, Reading};
 
-    const AFTER_RESTART: Step = Step::Defragment(Defragmentation::AfterRestart);
-    const DRAINED: Step = Step::Defragment(Defragmentation::Drained);
-
     /// The first member is the raft leader, and it is 03:33.
     fn fragmented(own: u32, members: &[etcd_charm_ports::etcd::Member]) -> World {
         let mut w = settled(own, members);
@@ -167,12 +169,12 @@ mod tests {
 
     #[test]
     fn members_that_need_it_are_defragmented_and_the_raft_leader_last() {
-        assert_eq!(crate::decide::next(&fragmented(1, &three())), Next::Do(DRAINED));
+        assert_eq!(crate::decide::next(&fragmented(1, &three())), Next::Do(Step::Defragment));
         let mut leader = fragmented(0, &three());
         assert!(matches!(next(&leader), Some(Next::Do(Step::NotePostponedDefragmentation(_)))));
         leader.etcd.fragmented = [MemberId(100)].into();
-        assert_eq!(crate::decide::next(&leader), Next::Do(DRAINED));
-        assert_ne!(next(&fragmented(0, &[member(0, false)])), Some(Next::Do(DRAINED)));
+        assert_eq!(crate::decide::next(&leader), Next::Do(Step::Defragment));
+        assert_ne!(next(&fragmented(0, &[member(0, false)])), Some(Next::Do(Step::Defragment)));
     }
 
     #[test]
@@ -180,13 +182,13 @@ mod tests {
         let mut w = fragmented(1, &three());
         w.host.member.defragmentation.started_s = Some(w.now_s - 600);
         w.host.member.defragmentation.failure = Some("timed out".into());
-        assert_eq!(on_request(&w), Ok(AFTER_RESTART));
+        assert_eq!(on_request(&w), Ok(Step::Defragment));
         for _ in 0..24 {
             assert_eq!(next(&w), None);
             assert_eq!(note(&w), Some(Warning::NotDefragmented { why: "timed out".into() }));
             w.now_s += 3600;
         }
-        assert_eq!(crate::decide::next(&w), Next::Do(DRAINED));
+        assert_eq!(crate::decide::next(&w), Next::Do(Step::Defragment));
         w.etcd.fragmented.clear();
         assert_eq!(crate::decide::next(&w), Next::Do(Step::ForgetFailedDefragmentation));
     }
@@ -201,7 +203,7 @@ mod tests {
         w.host.member.defragmentation.postponed = Some(why.clone());
         assert_eq!((next(&w), note(&w)), (None, None));
         w.etcd.health.insert(MemberId(102), Health::Healthy);
-        assert_eq!(next(&w), Some(Next::Do(DRAINED)));
+        assert_eq!(next(&w), Some(Next::Do(Step::Defragment)));
         w.now_s += WINDOW_S;
         assert_eq!(note(&w), Some(Warning::NotDefragmented { why }));
         w.etcd.fragmented.clear();
@@ -218,22 +220,25 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_the_quorum_needs_is_not_stopped() {
+    fn a_member_that_the_quorum_needs_is_defragmented_but_not_restarted() {
         let w = fragmented(1, &three()[..2]);
-        assert_eq!(crate::decide::next(&w), Next::Do(DRAINED));
-        assert!(why_refused(&w).unwrap().ends_with("juju run etcd/1 defrag --wait=30m"));
+        assert_eq!(crate::decide::next(&w), Next::Do(Step::Defragment));
+        assert_eq!(on_request(&w), Ok(Step::Defragment));
+        assert!(why_restart_refused(&w).unwrap().ends_with("juju run etcd/1 defrag local=true --wait=30m"));
+        assert_eq!(local_command(&w).unwrap(), "juju run etcd/0 etcd/1 defrag local=true --wait=30m");
     }
 
     #[test]
     fn a_request_waits_for_other_members_but_not_for_an_alarm() {
         let mut w = fragmented(0, &three());
         w.etcd.fragmented.clear();
-        assert_eq!(on_request(&w), Ok(AFTER_RESTART));
+        assert_eq!(on_request(&w), Ok(Step::Defragment));
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
         assert!(on_request(&w).is_err());
         assert_eq!(why_refused(&w), None);
         w.etcd.alarms = Reading::Known(vec![Alarm { member: Some(MemberId(100)), kind: AlarmKind::NoSpace }]);
         assert!(why_refused(&w).unwrap().ends_with("juju run etcd/0 maintain --wait=30m"));
+        assert_eq!(local_command(&w), None);
     }
 
     #[test]
@@ -264,7 +269,7 @@ mod tests {
         for (at, change) in changes.iter().enumerate() {
             let mut w = fragmented(1, &three());
             change(&mut w);
-            assert_ne!(next(&w), Some(Next::Do(DRAINED)), "{at}");
+            assert_ne!(next(&w), Some(Next::Do(Step::Defragment)), "{at}");
         }
     }
 }

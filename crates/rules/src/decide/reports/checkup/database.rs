@@ -91,12 +91,12 @@ pub(super) fn room(w: &World) -> Option<Finding> {
     })
 }
 
-/// `maintain` delays clients, so it is advised only if writes fail already, or if no member can be stopped.
+/// `maintain` delays clients, so it is advised only if writes fail already.
 fn near_quota(w: &World, percent: u64) -> Finding {
     let finding = Finding::new(format!(
         "a member's database uses {percent}% of its quota; raise quota_backend_bytes if this frees too little space"
     ));
-    let Some(defragment) = defragmentation::offline_command(w) else {
+    let Some(defragment) = defragmentation::local_command(w) else {
         return finding.run(w, "maintain --wait=30m");
     };
     if matches!(warnings::near_quota(w), Some(Warning::Filling { .. })) {

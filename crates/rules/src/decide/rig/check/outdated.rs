@@ -36,7 +36,7 @@ pub(super) fn check(w: &World, step: &Step) -> Verdict {
         | Step::WriteTrusted { .. }
         | Step::WritePortTrust(_)
         | Step::ChangeUsers(_)
-        | Step::Defragment(_)
+        | Step::Defragment
         | Step::CompactFullDatabase
         | Step::MeasureFullDatabase
         | Step::DefragmentFullDatabase

@@ -57,7 +57,7 @@ pub(super) fn check_step(w: &World, step: &Step) -> Verdict {
         | Step::SwitchRelease(_)
         | Step::RemoveSnap
         | Step::MoveData { .. }
-        | Step::Defragment(_) => may_run.and(w.own_voter().map_or(Ok(()), |_| has_all())),
+        | Step::Defragment => may_run.and(w.own_voter().map_or(Ok(()), |_| has_all())),
         Step::AddLearner { .. } => may_run.and(has_all()),
         Step::StartService
         | Step::InstallSnap(_)
@@ -104,7 +104,6 @@ mod tests {
     use crate::decide::rig::check::verdict;
     use crate::decide::rig::worlds::{settled, three};
     use crate::event::{Event, LeavingHook};
-    use crate::step::Defragmentation;
     use crate::world::{Health, Membership, OwnServer, SetAside};
 
     #[track_caller]
@@ -154,7 +153,7 @@ mod tests {
     #[test]
     fn nobody_restarts_or_joins_beside_a_paused_member() {
         let join = Step::AddLearner { peer_url: "https://10.0.0.1:2380".into() };
-        for step in [Step::RestartService, Step::Defragment(Defragmentation::AfterRestart), join] {
+        for step in [Step::RestartService, Step::Defragment, join] {
             assert_objects(verdict(&beside_a_pause(), &Next::Do(step)), "another member is paused");
         }
         assert_objects(check_restart(&beside_a_pause()), "another member is paused");
