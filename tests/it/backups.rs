@@ -154,7 +154,7 @@ fn the_old_model(recipient: &str, objects: &Path) -> Lost {
     let marker = "/run/etcd-charm.planned-stop";
     let in_planned_stop =
         model.shell(&unit, &format!("date -d '1 hour' +%s >{marker}; {NAGIOS}; rm {marker}"));
-    assert_eq!(in_planned_stop, "OK: planned stop for a defragmentation\n0\n");
+    assert_eq!(in_planned_stop, "OK: the member is being defragmented\n0\n");
     model.check(&unit).wait_for(&unit, crate::sim::Active, "(SignatureDoesNotMatch); last backup: ");
     assert_as_documented(&model, &unit, "Revoked S3 keys");
     the_debug_bundle_explains_the_failure_without_secrets(&model, &unit);

@@ -131,8 +131,8 @@ fn silence_is_never_ok(model: &Model) {
         model.shell("etcd/0", &format!("date -d '{until}' +%s > {file}; chmod 644 {file}"))
     };
     plan_stop("1 hour");
-    check(model, ALARMS, 0, "OK: planned stop");
-    check(model, SERVICE, 0, "OK: planned stop");
+    check(model, ALARMS, 0, "OK: the member is being defragmented");
+    check(model, SERVICE, 0, "OK: the member is being defragmented");
     plan_stop("1 second ago");
     check(model, ALARMS, 3, "UNKNOWN: ");
     check(model, SERVICE, 2, "CRITICAL: ");

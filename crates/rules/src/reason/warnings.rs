@@ -18,11 +18,11 @@ reasons! {
         meaning: "The other members are serving, but the cluster can tolerate fewer failures.",
         remedy: "[Resume that unit](../how-to/reboot.md) when the work on its machine is done.";
     InMaintenance { unit: String = "etcd/1" }
-        Active: "{unit} is down for maintenance",
-        short: "a member is down for maintenance",
+        Active: "{unit} is being defragmented",
+        short: "a member is being defragmented",
         flags: Planned,
         meaning: "That unit is defragmenting its member. Clients use the other members meanwhile.",
-        remedy: "Wait. The warning clears at the first `update-status` after the member is back.";
+        remedy: "Wait. The warning clears at the first `update-status` after the defragmentation.";
     Crashing { count: u32 = "6", how: String = ", killed by SIGKILL, possibly because the machine ran out of memory", service: &'static str = "snap.etcd.etcd" }
         Active: "etcd has exited {count} times, most recently within the last hour{how}: see journalctl -u {service}",
         short: "etcd has exited {count} times",

@@ -138,7 +138,7 @@ fn absent_members(w: &World) -> Vec<Advice> {
         all.push(advise!("{unit} is paused: {}", advice::about_pause(w, unit)));
     }
     if let Some(unit) = defragmentation::stopped_unit(w) {
-        all.push(format!("{unit} is down for maintenance; wait for it to return").into());
+        all.push(format!("{unit} is being defragmented; wait for that to finish").into());
     }
     for learner in members.iter().filter(|member| member.learner) {
         let Some(why) = trouble(w, learner) else { continue };

@@ -248,7 +248,7 @@ mod tests {
         w.etcd.fragmented.clear();
         w.etcd.maintained_by = "etcd/2".parse().ok();
         let Next::Done(reason) = crate::decide::next(&w) else { panic!("the hook waits") };
-        assert_eq!(reason.to_string(), "Healthy with 3 known peers (etcd/2 is down for maintenance)");
+        assert_eq!(reason.to_string(), "Healthy with 3 known peers (etcd/2 is being defragmented)");
         w.etcd.maintained_by = "etcd/1".parse().ok();
         assert!(matches!(crate::decide::next(&w), Next::Wait(waiting) if waiting.reason().is_unhealthy()));
     }
