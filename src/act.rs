@@ -36,7 +36,9 @@ use anyhow::Result;
 pub(crate) use backups::{await_backup_report, tell_service};
 pub use comparing::compare_before;
 pub use config_change::reopen;
-pub(crate) use defragment::{LOOK_FIRST, defragment, why_no_room_to_defragment};
+pub(crate) use defragment::{
+    LOOK_FIRST, clean_up_killed_defragmentation, defragment, why_no_room_to_defragment,
+};
 use etcd_charm_backups::snapshot::restoring::swap;
 use etcd_charm_ports::host;
 use etcd_charm_ports::juju::Tools;

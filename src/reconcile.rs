@@ -38,6 +38,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     // Before anything can fail: Juju does not repeat what it has announced with a hook that is skipped.
     let hook = remembered::begin(context, tools)?;
     crate::moving_in::move_in()?;
+    act::clean_up_killed_defragmentation().await;
     let tools = &hook.tools;
     let (world, reason) = loop {
         let facts = observe::facts(context, event.clone(), tools).await?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{Client, Error, MemberStatus, Taken, patience};
-use etcd_charm_ports::host::{disk, files, record};
+use etcd_charm_ports::host::{PortFilter, disk, files, record};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::reason::Reason;
@@ -125,6 +125,19 @@ async fn in_planned_stop(
     let outcome = work.await;
     record::remove(PLANNED_STOP_FILE)?;
     outcome
+}
+
+/// Removes the port filter's table and the marker for Nagios, if a killed hook or action has left them behind.
+pub(crate) async fn clean_up_killed_defragmentation() {
+    if !Path::new(PLANNED_STOP_FILE).exists() {
+        return;
+    }
+    if PortFilter::is_installed() {
+        PortFilter::remove().await;
+    }
+    if let Err(error) = record::remove(PLANNED_STOP_FILE) {
+        tracing::warn!("the Nagios checks will report OK until their deadline: {error:#}");
+    }
 }
 
 /// The reserve is larger than for a full database, because the write-ahead log keeps growing.

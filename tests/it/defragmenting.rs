@@ -1,13 +1,18 @@
 //! A member is defragmented without its clients, on schedule or on request. Other modules run these steps on their models.
 
+use std::process::Child;
+
 use serde_json::Value;
 
+use crate::network::address;
 use crate::sim::{Model, wait_until};
 use crate::snapshots::fill;
 
 pub const RESTART: [&str; 2] = ["restart", "defrag=true"];
 const LOCAL: [&str; 2] = ["defrag", "local=true"];
 const DATA: &str = "/var/snap/etcd/current";
+const PLANNED_STOP: &str = "/run/etcd-charm.planned-stop";
+const UNIT: &str = "etcd/1";
 const LAST_ATTEMPT: &str = "/var/lib/etcd-charm/defragmentation.json";
 /// More than the size below which `defrag_window` skips a member.
 const UNUSED_MIB: u64 = 110;
@@ -75,6 +80,7 @@ pub fn on_request(model: &Model, command: &str) {
         assert_ne!(new_file, file, "{unit} was not defragmented");
     }
     model.check_all().settle(units.len());
+    assert!(!model.log().contains("requests to this member will wait"));
 }
 
 /// `restart defrag=true` must replace both the server and the database file.
@@ -91,45 +97,69 @@ fn created(model: &Model, unit: &str) -> String {
     model.shell(unit, &format!("stat -c '%i %W' {DATA}/member/snap/db"))
 }
 
-mod long {
-    use std::process::Child;
+/// A defragmentation of [`UNIT`] that is held just before etcd replaces its database, as if that were large.
+struct Held<'a> {
+    model: &'a Model,
+    tracer: Child,
+}
 
+impl Held<'_> {
+    fn start(model: &Model, trigger: impl FnOnce()) -> Held<'_> {
+        let hold = "strace -f -o /run/held -p $(pgrep -x etcd) -e trace=/^rename \
+                -e inject=/^rename:delay_enter=600s 2>/run/tracer & \
+                within '[ -e /run/release ]'; kill -9 $!; rm /run/release /run/held /run/tracer";
+        let tracer = model.watch(UNIT, hold);
+        wait_until("strace", || model.shell(UNIT, "cat /run/tracer || true").contains("attached"));
+        trigger();
+        wait_until("the defragmentation", || model.shell(UNIT, "cat /run/held").contains("db.tmp"));
+        Held { model, tracer }
+    }
+
+    fn release(mut self) {
+        self.model.shell(UNIT, "touch /run/release");
+        assert!(self.tracer.wait().unwrap().success());
+    }
+}
+
+fn accepts_clients_from(model: &Model, client_unit: &str) -> bool {
+    let connect = format!("bash -c ': </dev/tcp/{}/2379' && echo open || true", address(model, UNIT));
+    model.shell(client_unit, &connect) == "open\n"
+}
+
+/// Nothing but the filter's own timeout opens the port after the kill, because Juju does not repeat an action.
+pub fn the_port_is_closed_and_a_killed_action_leaves_nothing(model: &Model) {
+    assert!(accepts_clients_from(model, "etcd/0"));
+    let mut action = None;
+    let held = Held::start(model, || {
+        action = Some(model.start(&[&["run", "--wait=5m", UNIT][..], &LOCAL].concat()))
+    });
+    assert!(!accepts_clients_from(model, "etcd/0"), "the port filter does nothing");
+    model.shell(UNIT, "kill -9 $(pgrep -x dispatch)");
+    held.release();
+    action.unwrap().wait().unwrap();
+    wait_until("the filter to expire", || accepts_clients_from(model, "etcd/0"));
+    model.check(UNIT);
+    assert_eq!(model.shell(UNIT, &format!("test ! -e {PLANNED_STOP} && nft list tables")), "");
+    // The unit takes over the locks of its killed action.
+    model.run_action(UNIT, &LOCAL);
+}
+
+mod long {
     use super::*;
-    use crate::network::address;
     use crate::on_kinds;
     use crate::sim::{Kind, RESTART_MS, Writer};
 
-    const PLANNED_STOP: &str = "/run/etcd-charm.planned-stop";
-    const UNIT: &str = "etcd/1";
     /// The raft leader keeps only 5,000 writes for a member that is down.
     const BUSY_WRITES: u64 = 6500;
 
     on_kinds!(a_busy_member_shrinks_and_keeps_voting: NEXT; OLD, PRESENT, COMING);
     on_kinds!(a_member_comes_back_from_an_interrupted_defragmentation: OLD; PRESENT, NEXT, COMING);
 
-    /// A scheduled defragmentation that is held just before etcd replaces its database, as if that were large.
-    struct Held<'a> {
-        model: &'a Model,
-        tracer: Child,
-    }
-
-    impl Held<'_> {
-        fn start(model: &Model) -> Held<'_> {
-            let hold = "strace -f -o /run/held -p $(pgrep -x etcd) -e trace=/^rename \
-                -e inject=/^rename:delay_enter=600s 2>/run/tracer & \
-                within '[ -e /run/release ]'; kill -9 $!; rm /run/release /run/held /run/tracer";
-            let tracer = model.watch(UNIT, hold);
-            wait_until("strace", || model.shell(UNIT, "cat /run/tracer || true").contains("attached"));
+    fn hold_in_window(model: &Model) -> Held<'_> {
+        Held::start(model, || {
             // With this schedule, the open window always began an hour ago.
             model.run(&["config", "etcd", "defrag_window=* * * * *"]);
-            wait_until("the defragmentation", || model.shell(UNIT, "cat /run/held").contains("db.tmp"));
-            Held { model, tracer }
-        }
-
-        fn release(mut self) {
-            self.model.shell(UNIT, "touch /run/release");
-            assert!(self.tracer.wait().unwrap().success());
-        }
+        })
     }
 
     /// Only [`UNIT`] is due in the next window: the first unit leads, and the third one is not fragmented.
@@ -140,11 +170,6 @@ mod long {
         let leader = model.raft_leader(&model.units("etcd"));
         let first = model.etcdctl("etcd/0", "member list | grep etcd0 | cut -d, -f1");
         model.etcdctl(&leader, &format!("move-leader {first}"));
-    }
-
-    fn accepts_clients_from(model: &Model, client_unit: &str) -> bool {
-        let connect = format!("bash -c ': </dev/tcp/{}/2379' && echo open || true", address(model, UNIT));
-        model.shell(client_unit, &connect) == "open\n"
     }
 
     fn a_busy_member_shrinks_and_keeps_voting(kind: Kind) {
@@ -161,7 +186,7 @@ mod long {
         let is_connected = || model.shell("etcd/2", &connections).contains("etcdctl");
         wait_until("a client", is_connected);
 
-        let held = Held::start(model);
+        let held = hold_in_window(model);
         model.shell(UNIT, &format!("test $(runuser -u nobody cat {PLANNED_STOP}) -gt $(date +%s)"));
         fill(model, 0..BUSY_WRITES, "bytes(1)");
         assert!(!accepts_clients_from(model, "etcd/0") && !accepts_clients_from(model, UNIT));
@@ -184,7 +209,7 @@ mod long {
         fragment_for_one_unit(model);
         let writer = Writer::deploy(model);
 
-        let held = Held::start(model);
+        let held = hold_in_window(model);
         model.shell(UNIT, "pkill -9 -x etcd");
         held.release();
         model.settle(3);
@@ -195,8 +220,7 @@ mod long {
         model.settle(3);
         model.shell(UNIT, &format!("rm {LAST_ATTEMPT}"));
 
-        // No later hook removes the filter, so this is also what happens to a cancelled action.
-        let held = Held::start(model);
+        let held = hold_in_window(model);
         model.shell(UNIT, "pkill -9 -x dispatch");
         held.release();
         wait_until("the filter to expire", || accepts_clients_from(model, "etcd/0"));

@@ -29,6 +29,7 @@ fn a_healthy_cluster_is_maintained(kind: Kind) {
     a_snapshot_holds_the_data_and_is_private(&model, kind);
     a_support_bundle_has_no_secrets(&model);
     defragmenting_does_not_stop_clients(&model);
+    defragmenting::the_port_is_closed_and_a_killed_action_leaves_nothing(&model);
     model.assert_no_hook_failed();
     what_cannot_be_done_is_told(&model);
 }

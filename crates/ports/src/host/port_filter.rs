@@ -70,10 +70,15 @@ impl PortFilter {
                 tracing::warn!(%error, "could not renew the port filter");
             }
         };
+        PortFilter::remove().await;
+        result
+    }
+
+    /// Removes the filter's table, if there is one. A failure is only logged, because the filter expires.
+    pub async fn remove() {
         if let Err(error) = replace_table("").await {
             tracing::warn!(%error, "could not remove the port filter; it expires within {LIFETIME_S} s");
         }
-        result
     }
 
     fn table(&self) -> String {
