@@ -487,7 +487,8 @@ defrag:
   description: |
     Defragment the databases of all members while they run, one at a time and with the raft leader last. Requests to a
     member wait or fail while it is being defragmented; `local=true` avoids this.
-    The action runs only if all members are healthy and no member is joining, or if the database is full.
+    The action runs only if all members are healthy and no member is joining, or if the database is full. If a unit has
+    too little free disk space, the action defragments the other members, and then fails with the name of that unit.
   params:
     local:
       type: boolean
@@ -500,7 +501,8 @@ defrag:
 maintain:
   description: |
     Free up space in a full database. The action compacts to the current revision, defragments the members one at a time
-    with the raft leader last, and disarms the NOSPACE alarm. While that alarm is active, it skips members that are down.
+    with the raft leader last, and disarms the NOSPACE alarm. While that alarm is active, it skips members that are down,
+    and waits for a member that the charm is already defragmenting. Like `defrag`, it fails if a unit lacks disk space.
     The `usage` result shows the largest key prefixes and the keys with the most revisions before the compaction. It is
     safe to run again.
   params: {}

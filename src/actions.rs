@@ -177,7 +177,7 @@ impl Action {
             Action::ListBackups(given) => backups::list::run(&machine().await?.host, &given, tools).await,
             Action::ListChanges(given) => list_changes::run(&world?.world, &given, tools).await,
             Action::ListClients => Ok(clients::list(&world?.world).await),
-            Action::Maintain => maintain::run(unit, &machine().await?, tools).await,
+            Action::Maintain => Box::pin(maintain::run(&world?.world, &machine().await?, tools)).await,
             Action::PackageClientCredentials(given) => {
                 let world = call.on_leader(
                     world?,

@@ -36,11 +36,12 @@ use etcd_charm_rules::state::recovery::Recovery;
 use etcd_charm_rules::world::history::{why_doubted, why_set_back};
 use etcd_charm_rules::world::recoveries::may_predate_recovery;
 use etcd_charm_rules::world::{
-    Attempts, Authority, AuthorityFacts, Data, Etcd, Host, Membership, Reading, World, trial, versions,
+    Attempts, Authority, AuthorityFacts, Data, Etcd, Host, JujuFacts, Membership, Reading, World, trial,
+    versions,
 };
 pub use heard::heard;
 pub use juju::{Facts, asked_again, facts};
-pub use links::{links_now, links_of};
+pub use links::links_now;
 pub use place::{adopted_version, configured_room, has_users, old_records};
 pub(crate) use service::time_to_read;
 pub use service::{last_exit, log_excerpt, log_excerpt_since_start};
@@ -66,12 +67,12 @@ pub async fn local() -> Result<Local> {
 
 /// A server proves nothing if its data may turn out not to count, and neither do members that predate a
 /// recovery of the quorum, or data that was set back.
-async fn look(facts: &Facts, host: &Host) -> Etcd {
+async fn look(juju: &JujuFacts, host: &Host) -> Etcd {
     let is_half_done = host.member.recovery.as_ref().is_some_and(Recovery::is_half_done);
-    let is_void = is_half_done || why_set_back(&facts.juju, host).is_some();
-    let doubt = |members: &[Member]| why_doubted(&facts.juju, host, members);
-    let is_doubtful = is_void || may_predate_recovery(&facts.juju.peers, host);
-    let mut servers = Servers::published(&facts.juju, host);
+    let is_void = is_half_done || why_set_back(juju, host).is_some();
+    let doubt = |members: &[Member]| why_doubted(juju, host, members);
+    let is_doubtful = is_void || may_predate_recovery(&juju.peers, host);
+    let mut servers = Servers::published(juju, host);
     if is_doubtful {
         servers.own.clear();
     }
@@ -83,8 +84,14 @@ async fn look(facts: &Facts, host: &Host) -> Etcd {
         servers.own = own_endpoints(host);
         etcd = etcd::look(host, &servers, &doubt).await;
     }
-    etcd.rivals = etcd::rivals(&etcd, host, &facts.juju.peers).await;
+    etcd.rivals = etcd::rivals(&etcd, host, &juju.peers).await;
     etcd
+}
+
+/// This world with the current state of its members, including their ports and links.
+pub async fn with_current_members(world: &World) -> World {
+    let etcd = Box::pin(look(&world.juju, &world.host)).await;
+    Box::pin(with_contacts(World { etcd, ..world.clone() })).await
 }
 
 /// The current world. It is an error only if this machine's files or service cannot be read at all.
@@ -100,7 +107,7 @@ pub async fn world(
         host.member.roster = place::roster(&host.disk.place).await;
     }
     let (snapd_says, mut etcd) =
-        tokio::join!(snapd::look(facts, &host, attempts), Box::pin(look(facts, &host)));
+        tokio::join!(snapd::look(facts, &host, attempts), Box::pin(look(&facts.juju, &host)));
     host.software.snapd_says = snapd_says;
     if host.disk.data == Data::Present && !matches!(etcd.membership, Membership::Confirmed(_)) {
         host.member.log_end = facts.log_end.get_or_init(|| place::log_end(&host.disk.place)).await.clone();

@@ -96,7 +96,7 @@ pub(super) async fn rewrite_database(world: &World) -> Result<(), StepError> {
                     cannot be kept",
             )?;
         }
-        defragment(&world.member_name(), &own(world).await?, status.db_size_bytes).await?;
+        defragment(&world.unit.to_string(), &own(world).await?, status.db_size_bytes).await?;
         Ok(())
     };
     if !world.etcd.is_all_well() || why_not_restart(&observe::with_contacts(world.clone()).await).is_some() {
@@ -149,7 +149,7 @@ fn check_disk_space(world: &World, status: &MemberStatus) -> Result<(), StepErro
 async fn shrink(world: &World) -> Result<(), StepError> {
     let client = own(world).await?;
     let before = client.status().await?;
-    let after_bytes = defragment(&world.member_name(), &client, before.db_size_bytes).await?;
+    let after_bytes = defragment(&world.unit.to_string(), &client, before.db_size_bytes).await?;
     tracing::info!(before_bytes = before.db_size_bytes, after_bytes, "defragmented");
     if client.status().await?.is_fragmented() {
         return Err(StepError::Failed(STILL_FRAGMENTED.to_owned()));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use etcd_charm_ports::etcd::{self, Client, Credentials, MemberId, Taken};
+use etcd_charm_ports::etcd::{self, Client, Credentials, Member, MemberId, Taken};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::state::healed::Healed;
@@ -164,8 +164,20 @@ pub(super) async fn move_peer_url(world: &World, member: MemberId, peer_url: &st
 /// Transfers raft leadership to the fastest of the candidates, if there are any. Only the leader itself can do that.
 pub(super) async fn move_leadership(world: &World, candidates: &[MemberId]) -> Result<(), StepError> {
     let members = Vec::from_iter(world.last_known().iter().filter(|member| candidates.contains(&member.id)));
-    let Some(to) = observe::fastest(&members, &credentials(world)?).await else { return Ok(()) };
-    match own(world).await?.move_leader(to).await {
+    if members.is_empty() {
+        return Ok(());
+    }
+    move_leadership_from(&own(world).await?, world, &members).await
+}
+
+/// Asks `leader`, which may be another unit's member, to transfer raft leadership to the fastest of the candidates.
+pub(crate) async fn move_leadership_from(
+    leader: &Client,
+    world: &World,
+    candidates: &[&Member],
+) -> Result<(), StepError> {
+    let Some(to) = observe::fastest(candidates, &credentials(world)?).await else { return Ok(()) };
+    match leader.move_leader(to).await {
         Ok(()) => tracing::info!("transferred raft leadership to member {to}"),
         // An election got there first: another member leads, as intended.
         Err(etcd::Error::NotLeader) => {}

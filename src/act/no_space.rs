@@ -59,7 +59,7 @@ pub(super) async fn defragment_own_member(world: &World) -> Result<(), StepError
     let client = own(world).await?;
     move_leadership(world, &world.leadership_successors()).await?;
     confirm_alarms(&client).await?;
-    let defragmented = defragment(&world.member_name(), &client, status.db_size_bytes).await;
+    let defragmented = defragment(&world.unit.to_string(), &client, status.db_size_bytes).await;
     save(&NoSpaceRecord { defragmented_s: Some(world.now_s), ..world.host.member.no_space.clone() })?;
     let after_bytes = defragmented?;
     tracing::info!(before_bytes = status.db_size_bytes, after_bytes, "defragmented");

@@ -12,11 +12,16 @@ use etcd_charm_ports::etcd::test_server::{
 };
 use etcd_charm_ports::etcd::{Client, Error, MemberId, Settings, commit_all, log_end, patience};
 use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_rules::decide::rig::worlds::ready;
+use etcd_charm_rules::relations::certificates::Pair;
+use etcd_charm_rules::world::{Peer, World};
 use tokio::time::timeout;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Exclusive};
 use super::compact::once_recorded;
-use super::{defrag, maintain};
+use super::defrag::rolling::Rolling;
+use super::maintain;
+use super::report::Report;
 use crate::act::maintenance::{Compacted, compact, space_is_freed_inside};
 use crate::servers::ClusterLock;
 
@@ -41,6 +46,25 @@ async fn trio(binaries: &Binaries, pki: &Pki, change: impl Fn(Settings) -> Setti
 
 fn cluster(servers: &[Server], pki: &Pki) -> Cluster {
     Cluster::at(servers[0].client.clone(), pki.credentials.clone())
+}
+
+/// The world of a unit without a member of its own, which knows only the address of the cluster's first server.
+fn world(cluster: &Cluster, pki: &Pki) -> World {
+    let text = |pem: &[u8]| String::from_utf8(pem.to_vec()).unwrap();
+    let mut world = ready(9);
+    let files = world.host.tls.credentials.as_mut().unwrap();
+    files.ca = text(&pki.credentials.ca_pem);
+    files.shared =
+        Some(Pair { certificate: text(&pki.credentials.cert_pem), key: text(&pki.credentials.key_pem) });
+    let mut peer = Peer::default();
+    peer.record.client_url = Some(cluster.client.endpoint().to_owned());
+    peer.record.peer_url = peer.record.client_url.clone();
+    world.peers.units.insert(unit("etcd/0"), peer);
+    world
+}
+
+async fn roll(cluster: &Cluster, exclusive: &Exclusive, pki: &Pki) -> Report {
+    Rolling::new(cluster, &world(cluster, pki), &no_tools()).run(exclusive).await
 }
 
 async fn raft_leader(servers: &[Server]) -> Option<MemberId> {
@@ -81,7 +105,7 @@ fn all_members_get_their_space_back_and_the_raft_leader_comes_last() {
         for server in &servers {
             space_is_freed_inside(&server.client).await.unwrap();
         }
-        let rolled = defrag::roll(&cluster, &exclusive, &no_tools()).await;
+        let rolled = roll(&cluster, &exclusive, &pki).await;
         exclusive.release().await;
         assert_eq!(rolled.failure, None);
         assert_ne!(raft_leader(&servers).await, leader, "leadership was handed over");
@@ -106,16 +130,16 @@ async fn nothing_is_defragmented_while_a_member_is_added_or_down() {
     servers.push(second);
     let cluster = cluster(&servers, &pki);
     let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
-    let rolled = defrag::roll(&cluster, &exclusive, &no_tools()).await;
+    let rolled = roll(&cluster, &exclusive, &pki).await;
     assert!(rolled.results["output"].is_empty());
     assert_eq!(
         rolled.failure.as_deref(),
         Some(
-            "cannot defragment now: etcd1 is still joining; run the health action, and retry once all members are healthy"
+            "cannot defragment now: etcd/1 is still joining; run the health action, and retry once all members are healthy"
         )
     );
     servers.pop();
-    let rolled = defrag::roll(&cluster, &exclusive, &no_tools()).await;
+    let rolled = roll(&cluster, &exclusive, &pki).await;
     assert!(rolled.results["output"].is_empty() && rolled.failure.is_some());
 }
 
@@ -128,12 +152,12 @@ fn a_snapshot_and_a_defragmentation_of_one_member_take_turns() {
     on_every_version(async |binaries| {
         let servers = [Server::alone(&binaries, &pki).await];
         let (cluster, client) = (cluster(&servers, &pki), &servers[0].client);
-        let (home, progress, tools) = (tempfile::tempdir().unwrap(), Progress::default(), no_tools());
+        let (home, progress) = (tempfile::tempdir().unwrap(), Progress::default());
         let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
         let status = client.status().await.unwrap();
         let lock = client.lock_database(&status).await.unwrap().unwrap();
         let mut saving = pin!(snapshot::save(client, home.path(), 0, &progress));
-        let mut rolling = pin!(defrag::roll(&cluster, &exclusive, &tools));
+        let mut rolling = pin!(roll(&cluster, &exclusive, &pki));
         let (saved, rolled) = tokio::join!(timeout(KEPT_OUT, &mut saving), timeout(KEPT_OUT, &mut rolling));
         assert!(saved.is_err() && rolled.is_err(), "{saved:?} {rolled:?}");
         lock.unlock().await.unwrap();
@@ -153,7 +177,7 @@ async fn nothing_is_defragmented_while_another_unit_may_stop_its_member() {
     let cluster = cluster(&servers, &pki);
     let _lock = cluster.take(ClusterLock::Restart, &unit("etcd/1")).await.unwrap();
     let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
-    let roll = async || defrag::roll(&cluster, &exclusive, &no_tools()).await.failure;
+    let roll = async || roll(&cluster, &exclusive, &pki).await.failure;
     let name = ClusterLock::Restart.name();
     cluster.client.release_lock(name, "etcd/2").await.unwrap();
     assert!(roll().await.unwrap().starts_with("etcd/1 is restarting, upgrading or removing a member"));
@@ -170,7 +194,7 @@ async fn a_lost_lock_ends_maintenance() {
     let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
     exclusive.check(&cluster).await.unwrap();
     assert!(servers[0].client.delete(b"etcd-charm/maintenance").await.unwrap());
-    let rolled = defrag::roll(&cluster, &exclusive, &no_tools()).await;
+    let rolled = roll(&cluster, &exclusive, &pki).await;
     assert_eq!(rolled.failure.as_deref(), Some("lost the maintenance lock; run the action again"));
     assert!(rolled.results["output"].is_empty());
 }
@@ -228,24 +252,24 @@ fn a_full_cluster_takes_writes_again_after_maintenance() {
         fill(&servers, |_| "key".to_owned()).await;
         let home = tempfile::tempdir().unwrap();
         snapshot::save(&cluster.client, home.path(), 0, &Progress::default()).await.unwrap();
-        let report = maintain::maintain(&cluster, &unit("etcd/0"), &no_tools()).await.unwrap();
+        let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
         assert_eq!(report.failure, None, "{:?}", report.results);
         assert!(report.results["disarmed"].contains("NOSPACE on member "), "{:?}", report.results);
         assert_eq!(servers[0].client.alarms().await.unwrap(), []);
         servers[0].client.put(b"key", &[7; 50_000]).await.unwrap();
         // With nothing to fix, the action simply runs again.
-        let report = maintain::maintain(&cluster, &unit("etcd/1"), &no_tools()).await.unwrap();
+        let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
         assert_eq!((report.failure, report.results["disarmed"].as_str()), (None, "none"));
 
         // With a member down, only a full database is maintained.
         servers[2].kill().await;
         eventually(|| servers[0].client.put(b"key", b"after the election")).await.unwrap();
-        let refusal = maintain::maintain(&cluster, &unit("etcd/0"), &no_tools()).await.unwrap_err();
-        assert!(refusal.to_string().contains("etcd2 is not responding"), "{refusal}");
+        let refusal = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap_err();
+        assert!(refusal.to_string().contains("etcd/2 unreachable"), "{refusal}");
         fill(&servers, |_| "key".to_owned()).await;
-        let report = maintain::maintain(&cluster, &unit("etcd/0"), &no_tools()).await.unwrap();
+        let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
         assert_eq!(report.failure, None, "{:?}", report.results);
-        assert!(report.results["skipped"].starts_with("etcd2 is not responding"), "{:?}", report.results);
+        assert!(report.results["skipped"].starts_with("etcd/2 unreachable"), "{:?}", report.results);
         servers[0].client.put(b"key", &[7; 50_000]).await.unwrap();
     });
 }
@@ -263,7 +287,7 @@ fn maintenance_reports_a_database_full_of_live_keys() {
         eventually(|| client.confirm_quorum()).await.unwrap();
         assert!(matches!(client.put(b"one", b"more").await, Err(Error::NoSpace)));
         let cluster = Cluster::at(client, pki.credentials.clone());
-        let report = maintain::maintain(&cluster, &unit("etcd/0"), &no_tools()).await.unwrap();
+        let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
         let failure = report.failure.unwrap_or_default();
         assert!(
             failure.ends_with("delete keys or raise quota_backend_bytes, then run the action again"),

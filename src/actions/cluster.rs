@@ -1,18 +1,16 @@
 //! The cluster as actions reach it: through a voter that has just confirmed its quorum. Maintenance takes a
 //! lock in etcd, so that only one unit does it at a time.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use etcd_charm_ports::etcd::{
-    self, Client, ClusterId, Credentials, Holder, Lock, Member, MemberId, MemberStatus, Taken,
+    self, Client, ClusterId, Credentials, Holder, Lock, Member, MemberStatus, Taken,
 };
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_rules::decide;
-use etcd_charm_rules::world::{Attempts, Health, Host, OwnServer, World, quorum, room};
+use etcd_charm_rules::world::{Attempts, Health, Host, OwnServer, World};
 
-use crate::act;
 use crate::observe::{self, Facts, Local};
 use crate::servers::{ClusterLock, Servers};
 
@@ -28,14 +26,6 @@ pub(super) struct Cluster {
     /// A voter that is up to date: this unit's own if possible.
     pub client: Client,
     credentials: Credentials,
-    pub own: Option<Own>,
-}
-
-/// This unit's own member, if it answers.
-#[derive(Debug)]
-pub(super) struct Own {
-    member: MemberId,
-    data: PathBuf,
 }
 
 /// A member and its own status, or why there is none.
@@ -46,12 +36,10 @@ impl Cluster {
     pub async fn reach(look: &Local) -> Result<Cluster> {
         let credentials = look.host.client_credentials().context(NO_CERTIFICATES)?;
         let status = look.etcd.own_server.status();
-        let own = status
-            .map(|status| Own { member: status.member, data: PathBuf::from(&look.host.disk.place.data) });
         if status.is_some_and(|status| !status.learner)
             && let Ok(client) = own_client(&look.host, None).await
         {
-            return Ok(Cluster { client, credentials, own });
+            return Ok(Cluster { client, credentials });
         }
         let cluster = status.map(|status| status.cluster);
         let servers = Servers::remembered(&look.host, look.etcd.membership.last_known(), cluster);
@@ -71,7 +59,7 @@ impl Cluster {
                  back online"
             )
         })?;
-        Ok(Cluster { client, credentials, own })
+        Ok(Cluster { client, credentials })
     }
 
     /// The same for a defragmentation, which would take over the restart lock that an unfinished switch to
@@ -86,7 +74,7 @@ impl Cluster {
 
     /// The cluster behind a client that is already connected.
     pub fn at(client: Client, credentials: Credentials) -> Cluster {
-        Cluster { client, credentials, own: None }
+        Cluster { client, credentials }
     }
 
     pub fn client_of(&self, member: &Member) -> Result<Client> {
@@ -116,23 +104,6 @@ impl Cluster {
             bail!("reads through it fail (slow disk or network)");
         }
         Ok(status)
-    }
-
-    /// The member among `candidates` that should become the raft leader.
-    pub async fn next_leader(&self, candidates: &[&Member]) -> Option<MemberId> {
-        let links = observe::links_of(candidates, &self.credentials).await;
-        observe::fastest(&links.best_connected(candidates), &self.credentials).await
-    }
-
-    /// Why the links do not allow these healthy members to be taken out of service in turn.
-    pub async fn why_one_is_needed(&self, targets: &Targets) -> Option<String> {
-        let members = Vec::from_iter(targets.members.iter().map(|(member, _)| member.clone()));
-        if members.len() < 3 {
-            return None;
-        }
-        let links = observe::links_of(&Vec::from_iter(&members), &self.credentials).await;
-        let health = members.iter().map(|member| (member.id, Health::Healthy)).collect();
-        members.iter().find_map(|member| quorum::why_not_stop(member.id, &members, &health, &links))
     }
 
     /// Starts maintenance, for `unit`, unless another one is already doing it.
@@ -169,9 +140,14 @@ pub(super) struct Exclusive {
 }
 
 impl Exclusive {
+    /// A full database grants no lock.
+    pub fn has_lock(&self) -> bool {
+        self.lock.is_some()
+    }
+
     /// Call this before each step: a lock whose lease has expired protects nothing.
     pub async fn check(&self, cluster: &Cluster) -> Result<()> {
-        if self.lock.is_none() {
+        if !self.has_lock() {
             return Ok(());
         }
         let holder = cluster.client.lock_holder(ClusterLock::Maintenance.name()).await;
@@ -204,43 +180,6 @@ pub(super) async fn own_client(host: &Host, cluster: Option<ClusterId>) -> Resul
     Ok(Servers::local(host, cluster).own_voter(&credentials).await?)
 }
 
-/// The members that maintenance covers.
-#[derive(Debug, Default)]
-pub(super) struct Targets {
-    pub members: Vec<Surveyed>,
-    /// Why each of the other members is left out.
-    pub skipped: Vec<String>,
-}
-
-impl Targets {
-    /// A member serves nothing while it is defragmented, so all others must be healthy. A full database is the
-    /// exception: its writes fail already, and only a defragmentation ends that.
-    pub fn choose(surveyed: Vec<Surveyed>, is_full: bool) -> Result<Targets, String> {
-        let mut targets = Targets::default();
-        for member in surveyed {
-            match why_unhealthy(&member) {
-                None => targets.members.push(member),
-                Some(why) if is_full => targets.skipped.push(why),
-                Some(why) => return Err(why),
-            }
-        }
-        if targets.members.is_empty() {
-            return Err(targets.skipped.join("; "));
-        }
-        Ok(targets)
-    }
-}
-
-fn why_unhealthy((member, status): &Surveyed) -> Option<String> {
-    let name = name(member);
-    match status {
-        _ if member.learner || !member.is_started() => Some(format!("{name} is still joining")),
-        Err(why) => Some(format!("{name} is not responding: {why}")),
-        Ok(status) if status.raft_leader.is_none() => Some(format!("{name} sees no raft leader")),
-        Ok(_) => None,
-    }
-}
-
 /// The name that people know a member by.
 pub(super) fn name(member: &Member) -> String {
     if member.is_started() { member.name.clone() } else { format!("unstarted-{}", member.id) }
@@ -263,80 +202,16 @@ pub(super) fn why_silent(own_server: &OwnServer) -> Option<String> {
     }
 }
 
-/// The disks of other units cannot be seen from here.
-pub(super) fn why_no_room(own: &Own, surveyed: &[Surveyed]) -> Option<String> {
-    let (member, status) = surveyed.iter().find(|(member, _)| member.id == own.member)?;
-    let why =
-        act::why_no_room_to_defragment(room::DEFRAGMENTATION_SPARE_BYTES, &own.data, status.as_ref().ok()?)?;
-    Some(format!("cannot defragment {}: {why}", name(member)))
-}
-
 #[cfg(test)]
 mod tests {
+    use etcd_charm_rules::decide::rig::worlds::{member, status};
+
     use super::*;
-
-    fn surveyed(name: &str, learner: bool, raft_leader: Option<u64>) -> Surveyed {
-        let member = Member {
-            id: MemberId(1),
-            name: name.to_owned(),
-            peer_urls: vec![],
-            client_urls: vec![],
-            learner,
-        };
-        let status = MemberStatus {
-            member: MemberId(1),
-            cluster: ClusterId(1),
-            version: "3.5.16".parse().unwrap(),
-            db_size_bytes: 0,
-            db_in_use_bytes: 0,
-            raft_leader: raft_leader.map(MemberId),
-            raft_index: 1,
-            raft_applied_index: 1,
-            raft_term: 1,
-            learner,
-            errors: vec![],
-            revision: 1,
-            downgrade_to: None,
-        };
-        (member, Ok(status))
-    }
-
-    #[test]
-    fn members_are_defragmented_only_while_all_others_are_healthy_or_the_database_is_full() {
-        let well = || surveyed("etcd0", false, Some(1));
-        assert_eq!(Targets::choose(vec![well(), well()], false).unwrap().members.len(), 2);
-        let mute = (well().0, Err("cannot reach it".to_owned()));
-        let cases = [
-            (surveyed("etcd1", true, Some(1)), "etcd1 is still joining"),
-            (surveyed("", false, Some(1)), "unstarted-1 is still joining"),
-            (surveyed("etcd1", false, None), "etcd1 sees no raft leader"),
-            (mute, "etcd0 is not responding: cannot reach it"),
-        ];
-        for (sick, why) in cases {
-            assert_eq!(Targets::choose(vec![well(), sick.clone()], false).unwrap_err(), why);
-            let targets = Targets::choose(vec![well(), sick], true).unwrap();
-            assert_eq!((targets.members.len(), targets.skipped), (1, vec![why.to_owned()]));
-        }
-    }
 
     #[test]
     fn a_joining_member_does_not_speak_for_the_cluster() {
-        let own = |learner| OwnServer::Answering(Box::new(surveyed("etcd1", learner, Some(1)).1.unwrap()));
+        let own = |learner| OwnServer::Answering(Box::new(status(&member(1, learner))));
         assert_eq!(why_silent(&own(false)), None);
         assert!(why_silent(&own(true)).unwrap().starts_with("this unit's member is still joining; "));
-    }
-
-    #[test]
-    fn a_member_without_room_is_not_defragmented() {
-        let home = tempfile::tempdir().unwrap();
-        let own = Own { member: MemberId(1), data: home.path().to_owned() };
-        let (member, status) = surveyed("etcd0", false, Some(1));
-        let large = MemberStatus { db_in_use_bytes: i64::MAX / 2, ..status.clone().unwrap() };
-        assert_eq!(why_no_room(&own, &[(member.clone(), status)]), None);
-        let why = why_no_room(&own, &[(member, Ok(large))]).unwrap();
-        assert!(why.starts_with("cannot defragment etcd0: "), "{why}");
-        assert!(why.ends_with("free some disk space on this unit and retry"), "{why}");
-        let nowhere = Own { data: PathBuf::from("/no/such/place"), ..own };
-        assert!(why_no_room(&nowhere, &[surveyed("etcd0", false, Some(1))]).is_some());
     }
 }

@@ -4,20 +4,22 @@
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_ports::etcd::{AlarmKind, patience, quota_bytes};
 use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::limits::FILLING_PERCENT;
 
 use super::alarms::{disarm_all, in_words, of_kind};
 use super::cluster::{Cluster, Exclusive};
+use super::defrag::rolling::{Rolling, targets};
 use super::report::{Report, Results};
-use super::{compact, defrag, usage};
+use super::{compact, usage};
 use crate::act::maintenance::{USAGE_TIMEOUT, prove_writes, space_is_freed_inside};
 use crate::observe::Local;
 
-pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<Report> {
+pub(super) async fn run(world: &World, look: &Local, tools: &Tools) -> Result<Report> {
     let cluster = Cluster::reach_to_defragment(look).await?;
     // The compaction discards the revisions that show which keys have filled the database.
     let usage = usage::with_history(&look.host, USAGE_TIMEOUT, tools).await;
-    let maintained = maintain(&cluster, unit, tools).await;
+    let maintained = Box::pin(maintain(&cluster, world, tools)).await;
     let mut report = maintained.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
     report.results.extend(usage);
     // Only a run that has got as far as the alarms has freed all that it can.
@@ -50,7 +52,7 @@ async fn percent_used(cluster: &Cluster, look: &Local) -> Option<u64> {
     Some(bytes.saturating_mul(100) / quota_bytes(look.host.valid_config()?.quota_backend_bytes))
 }
 
-pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) -> Result<Report> {
+pub(super) async fn maintain(cluster: &Cluster, world: &World, tools: &Tools) -> Result<Report> {
     let alarms = cluster.client.alarms().await.context("cannot list the alarms")?;
     if alarms.iter().any(|alarm| alarm.fenced_by().is_some()) {
         bail!(
@@ -64,21 +66,27 @@ pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) 
              action to compare their data"
         );
     }
+    let mut rolling = Rolling::new(cluster, world, tools);
     // Checked before anything changes: do not start what cannot be finished.
-    defrag::targets(cluster).await?;
-    let exclusive = cluster.exclusively(unit).await?;
-    let outcome = under_lock(cluster, &exclusive, tools).await;
+    targets(&rolling.observe_when_idle().await)?;
+    let exclusive = cluster.exclusively(&world.unit).await?;
+    let outcome = under_lock(cluster, rolling, &exclusive, tools).await;
     exclusive.release().await;
     outcome
 }
 
-async fn under_lock(cluster: &Cluster, exclusive: &Exclusive, tools: &Tools) -> Result<Report> {
+async fn under_lock(
+    cluster: &Cluster,
+    mut rolling: Rolling<'_>,
+    exclusive: &Exclusive,
+    tools: &Tools,
+) -> Result<Report> {
     tools.progress("compacting").await;
     let (compacted, warning) = compact::once_recorded(cluster, None, true, tools).await?;
-    for (member, _) in defrag::targets(cluster).await?.members {
-        space_is_freed_inside(&cluster.client_of(&member)?).await?;
+    for member in targets(&rolling.observe_when_idle().await)?.members {
+        space_is_freed_inside(&cluster.client_of(member)?).await?;
     }
-    let Report { mut results, failure } = defrag::roll(cluster, exclusive, tools).await;
+    let Report { mut results, failure } = rolling.run(exclusive).await;
     results.insert("revision".to_owned(), compacted.revision.to_string());
     results.extend(warning.map(|warning| ("warning".to_owned(), warning)));
     if failure.is_some() {

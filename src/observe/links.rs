@@ -14,7 +14,7 @@ const SILENCE_MAX: Duration = Duration::from_millis(2500);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The links that these members report. A member whose metrics cannot be read is left out.
-pub async fn links_of(members: &[&Member], credentials: &etcd::Credentials) -> Links {
+async fn links_of(members: &[&Member], credentials: &etcd::Credentials) -> Links {
     let asked = members.iter().map(async |member| {
         let client = client(member.client_urls.first()?, credentials).ok()?;
         Some((member.id, client.active_peers(member.id).await.ok()??))

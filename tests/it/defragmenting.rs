@@ -93,7 +93,7 @@ pub fn after_restart(model: &Model, unit: &str) {
 }
 
 /// The identity of the database file.
-fn created(model: &Model, unit: &str) -> String {
+pub fn created(model: &Model, unit: &str) -> String {
     model.shell(unit, &format!("stat -c '%i %W' {DATA}/member/snap/db"))
 }
 
@@ -215,7 +215,7 @@ mod long {
         model.settle(3);
         model.check_all().settle(3);
         assert!(database_mib(model, UNIT) >= UNUSED_MIB, "the window has tried the member twice");
-        assert!(model.shown(UNIT).contains("not defragmented in defrag_window: cannot defragment etcd1"));
+        assert!(model.shown(UNIT).contains("not defragmented in defrag_window: cannot defragment etcd/1"));
         model.run(&["config", "etcd", "--reset", "defrag_window"]);
         model.settle(3);
         model.shell(UNIT, &format!("rm {LAST_ATTEMPT}"));

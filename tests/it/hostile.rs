@@ -147,7 +147,7 @@ const STOPPED: Rows = &[
 ];
 
 const NO_ROOM: End = Failed(
-    "cannot defragment etcd0: 33 MiB are needed in /var/snap/etcd/current, but only 0 MiB are free; free some disk space ",
+    "cannot defragment etcd/0: 33 MiB are needed in /var/snap/etcd/current, but only 0 MiB are free; free some disk space ",
 );
 const UNWRITABLE: End = Failed(
     "cannot write /home/ubuntu/etcd_credentials.tar.gz; check the disk, then run the action again: No space left ",
@@ -196,7 +196,7 @@ const DISK_FULL: Rows = &[
     (&["debug"], Failed("cannot write /home/ubuntu/etcd-debug-")),
 ];
 
-const JOINING: End = Failed("cannot defragment now: unstarted-");
+const JOINING: End = Failed("cannot defragment now: member ");
 
 /// Only the actions that a joining member could affect.
 const SOMEBODY_JOINS: Rows = &[
@@ -221,7 +221,7 @@ const MAINTAINED_ELSEWHERE: Rows = &[
     (&["compact"], BUSY),
 ];
 
-const ONE_CUT_OFF: End = Failed("cannot defragment now: etcd1 is not responding: ");
+const ONE_CUT_OFF: End = Failed("cannot defragment now: etcd/1 unreachable; ");
 
 const PEER_CUT_OFF: Rows = &[
     (&["pause"], Failed("the cluster cannot spare this member: ")),

@@ -30,6 +30,7 @@ fn a_healthy_cluster_is_maintained(kind: Kind) {
     a_support_bundle_has_no_secrets(&model);
     defragmenting_does_not_stop_clients(&model);
     defragmenting::the_port_is_closed_and_a_killed_action_leaves_nothing(&model);
+    another_units_full_disk_is_left_alone(&model);
     model.assert_no_hook_failed();
     what_cannot_be_done_is_told(&model);
 }
@@ -240,6 +241,17 @@ fn defragmenting_does_not_stop_clients(model: &Model) {
     writer.stop(GAP_MS);
 }
 
+fn another_units_full_disk_is_left_alone(model: &Model) {
+    model.run(&["lab", "fill-disk", "etcd/2", "--free", "15000"]);
+    model.check("etcd/2").wait_idle("etcd");
+    let files = || ["etcd/1", "etcd/2"].map(|unit| defragmenting::created(model, unit));
+    let [with_space, without_space] = files();
+    let message = model.failing_action("etcd/0", &["defrag"]);
+    assert!(message.starts_with("cannot defragment etcd/2: that unit has reported too little"), "{message}");
+    assert_ne!(files()[0], with_space);
+    assert_eq!(files()[1], without_space);
+}
+
 fn what_cannot_be_done_is_told(model: &Model) {
     let message = model.failing_action("etcd/0", &["snapshot", "target=backups"]);
     assert!(message.starts_with("target: backups is not an absolute path"), "{message}");
@@ -252,7 +264,7 @@ fn what_cannot_be_done_is_told(model: &Model) {
 
     model.kill_machines(["etcd/2"]);
     let message = model.failing_action("etcd/0", &["maintain"]);
-    assert!(message.contains("etcd2 is not responding"), "{message}");
+    assert!(message.contains("etcd/2 unreachable"), "{message}");
     assert_eq!(model.run_action("etcd/0", &["alarm-list"])["count"], "0");
     model.kill_machines(["etcd/1"]);
     let message = model.failing_action("etcd/0", &["defrag"]);

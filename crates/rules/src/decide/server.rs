@@ -4,6 +4,7 @@ pub(crate) mod addresses;
 pub(crate) mod blame;
 pub mod defragmentation;
 pub(crate) mod fallback;
+pub mod maintenance_plan;
 pub mod metrics;
 pub(crate) mod new_peer_port;
 pub(crate) mod no_space;

@@ -19,7 +19,7 @@ use crate::decide::certificates::{ca_rotation, created_pairs, related_authority}
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring, revision};
 use crate::decide::members::{healing, leaving};
-use crate::decide::server::{fallback, new_peer_port, no_space, ports, service};
+use crate::decide::server::{defragmentation, fallback, new_peer_port, no_space, ports, service};
 use crate::decide::versions::{release, upgrade_window, v2_cleanup};
 use crate::relations::authority::REQUEST;
 use crate::relations::certificates::Pair;
@@ -259,6 +259,7 @@ fn own_record(w: &World) -> UnitRecord {
         cluster: Some(status.cluster),
         version: Some(status.version.clone()),
         quota: quota_restart::quota(w),
+        lacks_defrag_space: defragmentation::lacks_disk_space(w, status.member),
         set_by_hand: ByHand::found(w).line(),
         serves_v2: w.etcd.v2_store != V2Store::Off,
         prepared_for: v2_cleanup::ready_for(w),

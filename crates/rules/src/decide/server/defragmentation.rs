@@ -2,14 +2,14 @@
 //! raft leader last, or for `defrag local=true`. Only in a healthy cluster of several members, in which nobody joins,
 //! leaves or is upgraded; locks make it one at a time. A window takes each member out of service at most once.
 
-use etcd_charm_ports::etcd::MemberStatus;
+use etcd_charm_ports::etcd::{MemberId, MemberStatus};
 use etcd_charm_ports::juju::UnitName;
 
 use crate::decide::Next;
 use crate::decide::disasters::restoring;
 use crate::reason::Warning;
 use crate::step::{Step, StepKind};
-use crate::world::World;
+use crate::world::{World, room};
 
 const WINDOW_S: u64 = 3600;
 
@@ -104,6 +104,20 @@ pub fn on_request(w: &World) -> Result<Step, String> {
     Ok(Step::Defragment)
 }
 
+/// Whether a defragmentation could fill this member's disk, which crashes etcd. For another unit's member, this is what
+/// that unit has published.
+pub fn lacks_disk_space(w: &World, member: MemberId) -> bool {
+    let Some(own) = w.own_status().filter(|own| own.member == member) else {
+        return w
+            .peers
+            .all()
+            .any(|peer| peer.record.member == Some(member) && peer.record.lacks_defrag_space);
+    };
+    let needed = own.db_in_use_bytes.unsigned_abs() + room::DEFRAGMENTATION_SPARE_BYTES;
+    let disk = &w.host.disk;
+    disk.room.free.known().is_none_or(|free| room::shortage(&disk.place.data, needed, *free).is_some())
+}
+
 fn is_calm(w: &World) -> bool {
     let members = w.members().unwrap_or_default();
     let version = w.own_status().map(|own| &own.version);
@@ -150,10 +164,11 @@ pub(crate) fn missing_nftables(w: &World) -> Option<Warning> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_ports::etcd::{Alarm, AlarmKind, MemberId};
+    use etcd_charm_ports::etcd::{Alarm, AlarmKind};
 
     use super::*;
-    use crate::decide::rig::worlds::{member, settled, three};
+    use crate::decide::reports::publication::publication;
+    use crate::decide::rig::worlds::{free, member, settled, three};
     use crate::options::Calendar;
     use crate::world::{Health, Reading};
 
@@ -251,6 +266,18 @@ mod tests {
         assert_eq!(reason.to_string(), "Healthy with 3 known peers (etcd/2 is being defragmented)");
         w.etcd.maintained_by = "etcd/1".parse().ok();
         assert!(matches!(crate::decide::next(&w), Next::Wait(waiting) if waiting.reason().is_unhealthy()));
+    }
+
+    #[test]
+    fn a_unit_publishes_a_lack_of_disk_space_but_not_the_amount() {
+        let published = |free_mib: u64| {
+            let mut w = settled(1, &three());
+            w.host.disk.room.free = free(free_mib << 20);
+            publication(&w, "token").unit.remove(0).1
+        };
+        assert!(!published(33).contains_key("lacks-defrag-space"));
+        assert_eq!(published(32)["lacks-defrag-space"].as_deref(), Some("yes"));
+        assert_eq!(published(32), published(5));
     }
 
     #[test]

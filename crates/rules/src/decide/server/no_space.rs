@@ -10,7 +10,7 @@ use crate::decide::{Next, wording};
 use crate::reason::{HealthReason, Reason, StepReason, Warning};
 use crate::step::{Step, StepKind};
 use crate::world::limits::FILLING_PERCENT;
-use crate::world::{FullDatabase, World, quota_restart};
+use crate::world::{FullDatabase, OwnServer, World, quota_restart};
 
 const INTERVAL_S: u64 = 3600;
 const WARNING_S: u64 = 86_400;
@@ -41,13 +41,19 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     if !w.attempts.done(StepKind::MeasureFullDatabase) {
         return once(w, Step::MeasureFullDatabase);
     }
-    let voters = wording::voters(w.members()?).map(|member| member.id);
-    let first =
-        voters.filter(|id| oversized.contains(id)).min_by_key(|id| (own.raft_leader == Some(*id), *id));
-    if first == Some(own.member) && fits(in_use, quota) {
+    if next_in_turn(w) == Some(own.member) && fits(in_use, quota) {
         return once(w, Step::DefragmentFullDatabase);
     }
     None
+}
+
+/// The member that hooks defragment next. The raft leader comes last.
+pub(super) fn next_in_turn(w: &World) -> Option<MemberId> {
+    let oversized =
+        oversized_members(w, w.etcd.full_database.as_ref()?, quota_bytes(quota_restart::quota(w)?));
+    let leader = w.own_voter()?.raft_leader;
+    let voters = wording::voters(w.members()?).map(|member| member.id);
+    voters.filter(|id| oversized.contains(id)).min_by_key(|id| (leader == Some(*id), *id))
 }
 
 /// Keeps the record that limits how long a restart for a larger quota waits for each member.
@@ -78,9 +84,12 @@ fn is_safe(w: &World) -> bool {
 }
 
 /// Whether the member is leaving, or runs without serving, as it does during a defragmentation.
-fn is_busy(w: &World, member: &Member) -> bool {
+pub(super) fn is_busy(w: &World, member: &Member) -> bool {
     if w.is_healthy(member.id) {
         return w.is_leaving(member);
+    }
+    if member.name == w.member_name() {
+        return !matches!(w.etcd.own_server, OwnServer::Down);
     }
     let port = w.contact(&member.name).map(|contact| contact.client);
     member.is_started() && !matches!(port, Some(PortAnswer::Silent | PortAnswer::Refused))

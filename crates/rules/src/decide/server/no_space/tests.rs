@@ -7,7 +7,7 @@ use crate::decide::reports::diagnosis::Diagnosis;
 use crate::decide::rig::check::verdict;
 use crate::decide::rig::worlds::{answer_ports, done, fill_database, settled, three};
 use crate::options::Calendar;
-use crate::world::{Health, Membership, OwnServer, Reading};
+use crate::world::{Health, Membership, Reading};
 
 /// The default quota is 2048 MiB, and unit 0 has the raft leader.
 fn full(own: u32, in_use_mib: i64) -> World {
