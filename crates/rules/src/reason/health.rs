@@ -167,6 +167,12 @@ reasons! {
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action",
         meaning: "The database has reached its quota, so etcd rejects writes.",
         remedy: "See [what to do when the database is full](../how-to/full-database.md).";
+    NoSpaceRecovering
+        Blocked: "NOSPACE alarm: the database is full and recovery is under way; if this lasts, run the maintain action",
+        meaning: "etcd rejects writes, but the data fits below the quota, so the units are [defragmenting their \
+            members in turn](../how-to/full-database.md#automatic-recovery). They wait for a member that runs \
+            without serving.",
+        remedy: "Wait. If the alarm outlasts the next `update-status`, [run `maintain`](../how-to/full-database.md).";
     NoSpaceRemains { why: &'static str = "it has already done so within the last hour" }
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action; the charm \
             cannot free space itself because {why}",

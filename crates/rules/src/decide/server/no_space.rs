@@ -6,6 +6,7 @@
 
 use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, PortAnswer, quota_bytes};
 
+use super::defragmentation::lacks_disk_space;
 use crate::decide::{Next, wording};
 use crate::reason::{HealthReason, Reason, StepReason, Warning};
 use crate::step::{Step, StepKind};
@@ -74,10 +75,14 @@ fn once(w: &World, step: Step) -> Option<Next> {
 }
 
 fn is_safe(w: &World) -> bool {
-    let (Some(members), Some(alarms)) = (w.members(), w.etcd.alarms.known()) else { return false };
+    is_only_full(w) && w.members().is_some_and(|members| !members.iter().any(|member| is_busy(w, member)))
+}
+
+/// Whether the full database is the only problem with the data.
+fn is_only_full(w: &World) -> bool {
+    let Some(alarms) = w.etcd.alarms.known() else { return false };
     !alarms.is_empty()
         && alarms.iter().all(|alarm| alarm.kind == AlarmKind::NoSpace)
-        && !members.iter().any(|member| is_busy(w, member))
         && w.etcd.divergence.is_none()
         && w.host.disk.deleted.is_none()
         && w.host.half_done().is_none()
@@ -131,8 +136,21 @@ pub(crate) fn status(w: &World) -> HealthReason {
     let has_window = w.options.as_ref().is_ok_and(|options| options.defrag_window.is_some());
     match why_no_recovery(w) {
         Some(why) if has_window => HealthReason::NoSpaceRemains { why },
+        None if is_recovering(w) => HealthReason::NoSpaceRecovering,
         _ => HealthReason::NoSpace,
     }
+}
+
+/// Whether the data fits, and this unit knows of nothing that keeps the hooks from ending the alarm.
+fn is_recovering(w: &World) -> bool {
+    let Some((full, own)) = w.etcd.full_database.as_ref().zip(w.own_voter()) else { return false };
+    let Some(quota) = quota_restart::quota(w).map(quota_bytes) else { return false };
+    is_only_full(w)
+        && w.members().is_some()
+        && fits(own.db_in_use_bytes.unsigned_abs(), quota)
+        && failure(w).is_none()
+        && !is_recent(w, w.host.member.no_space.disarmed_s)
+        && !oversized_members(w, full, quota).into_iter().any(|member| lacks_disk_space(w, member))
 }
 
 fn why_no_recovery(w: &World) -> Option<&'static str> {

@@ -143,3 +143,23 @@ fn the_status_says_why_the_alarm_remains() {
     w.host.member.no_space.defragmented_s = Some(w.now_s);
     assert!(shown(&w).ends_with("within the last hour"));
 }
+
+#[test]
+fn the_status_says_that_a_recovery_is_under_way_unless_something_prevents_it() {
+    let mut w = full(0, 20);
+    assert_eq!(status(&w), HealthReason::NoSpaceRecovering);
+    lose_last_member(&mut w, PortAnswer::Open);
+    let shown = Diagnosis::of(&w, None).status.unwrap().status().in_table().to_string();
+    assert!(shown.contains("recovery is under way"), "{shown}");
+    let obstacles: [fn(&mut World); 4] = [
+        |w| fill_database(w, 2048, 2000),
+        |w| w.host.member.no_space.defragmented_s = Some(w.now_s),
+        |w| w.attempts.failed.extend([(StepKind::MeasureFullDatabase, "timed out".into())]),
+        |w| w.peers.units.values_mut().next().unwrap().record.lacks_defrag_space = true,
+    ];
+    for (at, obstacle) in obstacles.iter().enumerate() {
+        let mut w = w.clone();
+        obstacle(&mut w);
+        assert_eq!(status(&w), HealthReason::NoSpace, "{at}");
+    }
+}
