@@ -179,6 +179,7 @@ fn a_full_database_takes_a_larger_quota(kind: Kind) {
     assert_eq!(size.trim(), "30000");
     at_once_is_one_after_the_other(&model);
     hooks_end_the_alarm_once_a_client_has_compacted(&model);
+    hooks_compact_only_what_the_change_log_has_recorded(&model);
     assert_eq!(held(), full);
     model.check_all().settle(2);
     model.assert_no_hook_failed();
@@ -186,9 +187,7 @@ fn a_full_database_takes_a_larger_quota(kind: Kind) {
 
 /// Takes two units whose database is half full.
 fn hooks_end_the_alarm_once_a_client_has_compacted(model: &Model) {
-    for unit in model.units("etcd") {
-        model.shell(&unit, "rm -f /var/lib/etcd-charm/nospace.json");
-    }
+    forget_recoveries(model);
     overfill_and_compact(model);
     model.check_all().settle(2);
     model.etcdctl("etcd/1", "put after recovery");
@@ -203,12 +202,53 @@ fn hooks_end_the_alarm_once_a_client_has_compacted(model: &Model) {
     assert!(model.shown("etcd/1").starts_with("active "));
 }
 
-/// Raises NOSPACE by rewriting one key. After the compaction, etcd still reports the freed pages as in use.
+/// Takes two units whose database is half full. Each gets a backup directory of its own.
+fn hooks_compact_only_what_the_change_log_has_recorded(model: &Model) {
+    let signal_services = |signal: &str| {
+        on_all_units(model, &format!("kill -{signal} $(systemctl show -p MainPID --value etcd-backup)"));
+    };
+    forget_recoveries(model);
+    on_all_units(model, "mkdir /srv/backups");
+    model.run(&["config", "etcd", "backup_directory=/srv/backups", "defrag_window=Sun 03:00"]);
+    model.settle(2);
+    model.await_backups("etcd/0", "restorable");
+    signal_services("STOP");
+    // With this key, the database counts as one that Kubernetes compacts.
+    let unrecorded = crate::backups::put(model, "compact_rev_key 1");
+    let read = format!("get compact_rev_key --rev {unrecorded} --print-value-only 2>&1 || true");
+    overfill(model);
+    model.check("etcd/0");
+    assert_eq!(model.etcdctl("etcd/0", &read), "1\n");
+    let status = model.shown("etcd/0");
+    assert!(status.contains("the change log has not reached revision"), "{status}");
+
+    signal_services("CONT");
+    model.check("etcd/0").settle(2);
+    assert!(model.etcdctl("etcd/0", &read).contains("has been compacted"));
+}
+
+/// Hooks take each step of a recovery at most once an hour.
+fn forget_recoveries(model: &Model) {
+    on_all_units(model, "rm -f /var/lib/etcd-charm/nospace.json");
+}
+
+fn on_all_units(model: &Model, command: &str) {
+    for unit in model.units("etcd") {
+        model.shell(&unit, command);
+    }
+}
+
+/// After the compaction, etcd still reports the freed pages as in use.
 fn overfill_and_compact(model: &Model) {
+    overfill(model);
+    model.run_action("etcd/0", &["compact"]);
+}
+
+/// Raises NOSPACE by rewriting one key.
+fn overfill(model: &Model) {
     let fill = "head -c 100000 /dev/zero | tr '\\0' x > /tmp/value; \
                 for n in $(seq 200); do put busy || exit 0; done; exit 1";
     model.shell("etcd/0", &format!("{PUT}; {fill}"));
-    model.run_action("etcd/0", &["compact"]);
 }
 
 /// Juju runs one thing at a time on a unit.
