@@ -123,7 +123,7 @@ async fn missing_keys(world: &World) -> Result<Vec<MissingKey>> {
     reading.await.context("listing the backup store timed out")?
 }
 
-async fn kubernetes(world: &World) -> Result<Kubernetes> {
+pub(super) async fn kubernetes(world: &World) -> Result<Kubernetes> {
     ensure!(world.own_voter().is_some(), "this unit's member is not serving requests");
     let client = own_client(&world.host, world.cluster()).await?;
     if client.is_compacted_by_kubernetes().await? {

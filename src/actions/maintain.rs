@@ -4,6 +4,7 @@
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_ports::etcd::{AlarmKind, patience, quota_bytes};
 use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_rules::decide::reports::checkup::Kubernetes;
 use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::limits::FILLING_PERCENT;
 
@@ -11,7 +12,7 @@ use super::alarms::{disarm_all, in_words, of_kind};
 use super::cluster::{Cluster, Exclusive};
 use super::defrag::rolling::{Rolling, targets};
 use super::report::{Report, Results};
-use super::{compact, usage};
+use super::{checkup, compact, usage};
 use crate::act::maintenance::{USAGE_TIMEOUT, prove_writes, space_is_freed_inside};
 use crate::observe::Local;
 
@@ -37,8 +38,7 @@ pub(super) async fn run(world: &World, look: &Local, tools: &Tools) -> Result<Re
             report.failure.get_or_insert_with(|| advice.clone());
         }
         report.results.insert("advice".to_owned(), advice);
-    } else if !look.host.compacts() && matches!(cluster.client.is_compacted_by_kubernetes().await, Ok(false))
-    {
+    } else if !look.host.compacts() && matches!(checkup::kubernetes(world).await, Ok(Kubernetes::Absent)) {
         let advice =
             "the database will fill up again unless a client compacts it: set auto_compaction_retention=1h";
         report.results.insert("advice".to_owned(), advice.to_owned());

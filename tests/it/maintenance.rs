@@ -275,7 +275,10 @@ fn defragmenting_does_not_stop_clients(model: &Model) {
     let results = model.run_action(&leader, &["defrag"]);
     assert_eq!(results["members"].as_object().unwrap().len(), 3, "{results}");
     assert_ne!(model.raft_leader(&model.units("etcd")), leader, "leadership was handed over");
-    model.run_action(&leader, &["maintain"]);
+    let advice = || model.run_action(&leader, &["maintain"])["advice"].clone();
+    assert!(advice().to_string().contains("auto_compaction_retention"));
+    model.etcdctl("etcd/0", "put /registry/namespaces/kube-system new");
+    assert_eq!(advice(), Value::Null, "Kubernetes will compact by itself");
     defragmenting::on_request(model, results["offline-command"].as_str().unwrap());
     defragmenting::after_restart(model, &leader);
     writer.stop(GAP_MS);
