@@ -152,7 +152,9 @@ groups:
           summary: "Over half of the database file of {{ or $labels.juju_unit $labels.instance }} is unused."
       - alert: EtcdNeverCompacted
         expr: |-
-          delta(etcd_debugging_mvcc_current_revision{juju_application="etcd"}[6h]) > 100000
+          etcd_debugging_mvcc_current_revision{juju_application="etcd"}
+          - etcd_debugging_mvcc_compact_revision{juju_application="etcd"} > 100000
+          and delta(etcd_debugging_mvcc_current_revision{juju_application="etcd"}[6h]) > 0
           and changes(etcd_debugging_mvcc_compact_revision{juju_application="etcd"}[6h]) == 0
         for: 30m
         labels: {severity: warning}

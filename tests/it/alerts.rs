@@ -60,6 +60,9 @@ const UNUSED: &[&str] = &[
 ];
 const HISTORY: &[&str] =
     &["etcd_debugging_mvcc_current_revision{} 0+9000x60", "etcd_debugging_mvcc_compact_revision{} ?"];
+/// Three Patroni nodes add 24 revisions a minute.
+const SLOW_HISTORY: &[&str] =
+    &["etcd_debugging_mvcc_current_revision{} ?x60", "etcd_debugging_mvcc_compact_revision{} 50000x60"];
 const ALARM: &[&str] = &["etcd_debugging_server_alarms{alarm_type='NOSPACE'} 1x9", "etcd_mvcc_put_total{} ?"];
 const BYTES: &[&str] = &["etcd_charm_disk_free_bytes{} ?x20", "etcd_charm_disk_reserve_bytes{} 500000000x20"];
 const INODES: &[&str] = &["etcd_charm_disk_free_inodes{} ?x20", "etcd_charm_disk_reserve_inodes{} 5000x20"];
@@ -100,6 +103,8 @@ const CASES: &[Case] = &[
     ("EtcdDatabaseFullSoon", 20, SIZE, "0 510", "0 490"),
     ("EtcdDatabaseFragmented", 20, UNUSED, "1010000000", "990000000"),
     ("EtcdNeverCompacted", 60, HISTORY, "5x60", "5x50 9x9"),
+    ("EtcdNeverCompacted", 60, SLOW_HISTORY, "150000+24", "148000+24"),
+    ("EtcdNeverCompacted", 60, SLOW_HISTORY, "160000+1", "160000+0"),
     ("EtcdAlarm", 9, ALARM, "7x9", "7+1x9"),
     ("EtcdDiskFilling", 11, BYTES, "499999999", "500000000"),
     ("EtcdDiskFilling", 11, INODES, "4999", "5000"),
