@@ -121,7 +121,8 @@ doc: needs-doc ## build the API documentation: target/doc/etcd_charm/index.html
 
 # `make test` leaves these to `make test-rest`. Each is a part of a test's name.
 SLOW_UNIT_TESTS := rig::years:: rig::properties:: an_intact_copy_passes a_survivor_keeps_everything \
-	a_rebuilt_database_has_the_keys etcd_starts_with_every_certificate a_full_cluster_takes_writes_again
+	a_rebuilt_database_has_the_keys etcd_starts_with_every_certificate a_full_cluster_takes_writes_again \
+	stored_hashes_save_the_scan
 
 test: needs-test ## run the unit tests, the tests against one real etcd version, and the core end-to-end tests
 	@scripts/test-short $(SLOW_UNIT_TESTS)

@@ -93,6 +93,7 @@ impl Opened<'_> {
             progress,
             accepts_loss: false,
             applies_retention: false,
+            compaction: None,
         }
     }
 

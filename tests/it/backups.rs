@@ -3,6 +3,7 @@
 
 mod azure;
 mod format_1;
+pub mod scheduled;
 mod single_keys;
 mod truth;
 mod way_back;

@@ -2,6 +2,7 @@
 //! a schedule, and actions on request.
 
 pub(crate) mod agreement;
+pub(crate) mod compactions;
 pub mod drill;
 pub mod full;
 pub mod prune;

@@ -33,6 +33,7 @@ use self::lister::Lister;
 use self::recorder::MemberState;
 use self::shared::{Places, Shared, Task};
 use crate::backup::agreement::{self, Disputed};
+use crate::backup::compactions::SAMPLE_INTERVAL;
 use crate::comparison;
 use crate::coordinator::Member;
 use crate::coordinator::clocks::ClockReading;
@@ -92,6 +93,7 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
     let others = async {
         tokio::join!(
             poll_member(shared),
+            track_compactions(shared),
             list_new_objects(shared, lister),
             audit(shared, lister),
             pruner::run(shared, lister),
@@ -186,6 +188,13 @@ async fn time_of(client: &Client, voter: &etcd::Member) -> Option<ClockReading> 
     let other = client.of_endpoint(voter.client_urls.first()?).with_timeout(COMPARING);
     let wall = Timestamp::from_millis(other.clock_ms().await.ok()?);
     Some(ClockReading { wall, ..state_file::now() })
+}
+
+async fn track_compactions(shared: &Shared) {
+    loop {
+        shared.sample_compactions().await;
+        sleep(SAMPLE_INTERVAL).await;
+    }
 }
 
 /// Lists what is new in the store whenever that is due, or an action has asked for it.

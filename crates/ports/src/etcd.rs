@@ -71,7 +71,7 @@ pub use log::{telling, telling_of_last_run};
 pub use log_filter::{LogFilter, without_values};
 pub use maintenance::{Downgrade, patience};
 pub use member::{Alarm, AlarmKind, ClusterId, IdError, Member, MemberId, MemberStatus};
-pub use metrics::{OpenFiles, ServerMetrics};
+pub use metrics::{KeyspaceMetrics, OpenFiles, ServerMetrics};
 pub use own::own_urls;
 pub use probe::{PortAnswer, probe};
 pub use reach::reach;

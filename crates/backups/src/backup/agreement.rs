@@ -1,10 +1,15 @@
 //! Checks that this unit's member has the same data as the others, before it supplies backups.
 
+#[cfg(feature = "against-etcd")]
+#[cfg(test)]
+mod against_etcd;
+
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use etcd_charm_ports::etcd::{Client, Member};
+use etcd_charm_ports::etcd::{Client, Hash, Member};
 use etcd_charm_rules::world::comparison::{Divergence, Verdict};
+use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::timeout;
 
@@ -82,7 +87,10 @@ pub(crate) async fn find_divergence(client: &Client) -> Option<Divergence> {
 }
 
 /// Fails if this member must not supply a full backup. That copies old values too, which only a hash can check.
-pub(crate) async fn ensure_same_data(client: &Client) -> Result<()> {
+///
+/// If all voters have stored the same hash for `compaction`, they do not scan their keys. In every other case the scan
+/// decides, and only the scan records or clears a divergence.
+pub(crate) async fn ensure_same_data(client: &Client, compaction: Option<i64>) -> Result<()> {
     let status = client.status().await?;
     let members = client.members().await?;
     let voters = members.iter().filter(|member| !member.learner).count();
@@ -91,10 +99,38 @@ pub(crate) async fn ensure_same_data(client: &Client) -> Result<()> {
     }
     comparison::ensure_sound(client).await?;
     let earlier = comparison::recorded(client, status.cluster, &members).await?;
+    if earlier.is_none()
+        && let Some(revision) = compaction
+    {
+        match compare_stored_hashes(client, &members, revision).await {
+            Ok(()) => return ensure_undisputed(client).await,
+            Err(error) => tracing::info!("the members will scan their keys: {error:#}"),
+        }
+    }
     let found = find_divergence(client).await;
     // The voter that is down may form a majority against this member, unless one has already named another.
     let is_undecided = matches!(&found, Some(Divergence::Split(compared)) if compared.len() < voters);
     ensure!(!is_undecided || matches!(earlier, Some(Divergence::Odd(_))), Disputed);
     comparison::ensure_not_odd(found, status.member)?;
     ensure_undisputed(client).await
+}
+
+async fn compare_stored_hashes(client: &Client, members: &[Member], revision: i64) -> Result<()> {
+    let voters = members.iter().filter(|member| !member.learner);
+    let requests = voters.map(async |voter| {
+        let hash = stored_hash(client, voter, revision).await;
+        hash.with_context(|| format!("{} returned no stored hash of revision {revision}", voter.name))
+    });
+    let hashes = try_join_all(requests).await?;
+    ensure!(hashes.iter().all(|hash| *hash == hashes[0]), "the stored hashes of revision {revision} differ");
+    tracing::info!("all voters have stored the same hash of revision {revision}");
+    Ok(())
+}
+
+async fn stored_hash(own: &Client, voter: &Member, revision: i64) -> Result<Hash> {
+    let client = own.of_endpoint(voter.client_urls.first().context("it has not started")?);
+    ensure!(client.status().await?.member == voter.id, "a different member responds at its address");
+    // After this read the voter has applied the later compaction too, so it cannot answer with a scan.
+    client.confirm_quorum().await?;
+    Ok(client.hash_at(Some(revision)).await?)
 }

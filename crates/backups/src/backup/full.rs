@@ -46,6 +46,8 @@ pub struct Taker<'a> {
     pub accepts_loss: bool,
     /// The backup tells the services to stop delaying a lower retention.
     pub applies_retention: bool,
+    /// The revision of a compaction whose stored hashes may replace the members' scan of their keys.
+    pub compaction: Option<i64>,
 }
 
 impl Taker<'_> {
@@ -54,7 +56,7 @@ impl Taker<'_> {
         let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
         progress.say("comparing the members");
-        Box::pin(agreement::ensure_same_data(client)).await?;
+        Box::pin(agreement::ensure_same_data(client, self.compaction)).await?;
         let path = scratch_dir.join("full.db");
         let mut at = Timestamp::ZERO;
         let open = |bytes| {

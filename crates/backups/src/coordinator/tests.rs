@@ -7,7 +7,6 @@ use std::time::Duration;
 use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_rules::world::backups::{BackupReport, Location};
 
-use super::jobs::FullReason;
 use super::lineage::Answer;
 use super::role::Role;
 use super::trouble::{Critical, Failure, Trouble, Warning};

@@ -11,7 +11,7 @@ use crate::backup::drill;
 use crate::backup::full::Taker;
 use crate::backup::read_back::{self, Unread};
 use crate::catalog::listing::Depth;
-use crate::coordinator::Job;
+use crate::coordinator::{FullReason, Job};
 use crate::progress::Progress;
 use crate::restore::rebuild::Rebuild;
 
@@ -93,6 +93,8 @@ async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
     let path = work.join("service");
     let scratch_dir = ScratchDir::open(&path).with_context(|| format!("cannot create {}", path.display()))?;
     let scratch_dir = scratch_dir.path();
+    let is_scheduled = job == Job::Full(FullReason::Scheduled);
+    let compaction = if is_scheduled { shared.sample_compactions().await } else { None };
     let taker = Taker {
         settings,
         store,
@@ -102,6 +104,7 @@ async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
         progress,
         accepts_loss: false,
         applies_retention: false,
+        compaction,
     };
     shared.save()?;
     if let Job::Full(why) = job {

@@ -16,6 +16,7 @@ use etcd_charm_rules::world::backups::{BackupReport, Settings};
 use super::recorder::MemberState;
 use super::spool::Spool;
 use super::state_file;
+use crate::backup::compactions::Compactions;
 use crate::coordinator::trouble::Failure;
 use crate::coordinator::{Coordinator, Disposition};
 use crate::format::codec::Keys;
@@ -67,6 +68,8 @@ pub(super) struct Shared {
     store: RefCell<Option<Rc<Store>>>,
     client: RefCell<Option<Client>>,
     failures: RefCell<BTreeMap<Task, Failing>>,
+    started: Instant,
+    compactions: RefCell<Compactions>,
 }
 
 impl Shared {
@@ -82,6 +85,8 @@ impl Shared {
             store: RefCell::default(),
             client: RefCell::default(),
             failures: RefCell::default(),
+            started: Instant::now(),
+            compactions: RefCell::default(),
             settings,
             places,
         })
@@ -125,6 +130,15 @@ impl Shared {
     /// Drops the member's client, so that the next connection reads the certificates again.
     pub fn disconnect(&self) {
         self.client.take();
+    }
+
+    /// Notes the member's latest compaction, and returns the revision whose stored hashes a backup could compare now.
+    /// A failure is not reported, because the members then scan their keys.
+    pub async fn sample_compactions(&self) -> Option<i64> {
+        let metrics = self.client().await.ok()?.keyspace_metrics().await.ok()?;
+        let mut compactions = self.compactions.borrow_mut();
+        compactions.record(self.started.elapsed(), metrics);
+        compactions.revision_to_compare()
     }
 
     /// Loads the private keys, reading their file anew each time. Fails if new backups are encrypted and none of the

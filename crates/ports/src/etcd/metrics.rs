@@ -41,6 +41,17 @@ impl ServerMetrics {
     }
 }
 
+/// The extent of a server's keys and of their history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyspaceMetrics {
+    /// The number of keys.
+    pub keys: u64,
+    /// The current revision.
+    pub revision: i64,
+    /// The revision of the latest compaction; 0 if there was none.
+    pub compacted: i64,
+}
+
 /// A server's open files, most of which are connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OpenFiles {
@@ -94,6 +105,16 @@ impl Client {
         let series = format!("etcd_network_peer_received_bytes_total{{From=\"{sender}\"}}");
         // etcd creates the series with the first message.
         Ok(value(&self.metrics().await?, &series).unwrap_or(0.0) as u64)
+    }
+
+    /// Reads the metrics of the server's keys, which scans none of them.
+    pub async fn keyspace_metrics(&self) -> Result<KeyspaceMetrics> {
+        let text = self.metrics().await?;
+        Ok(KeyspaceMetrics {
+            keys: number(&text, "etcd_debugging_mvcc_keys_total")?,
+            revision: number(&text, "etcd_debugging_mvcc_current_revision")?.try_into()?,
+            compacted: number(&text, "etcd_debugging_mvcc_compact_revision")?.try_into()?,
+        })
     }
 
     /// Counts the leases, for which etcd has no metric.

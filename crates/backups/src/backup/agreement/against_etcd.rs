@@ -1,0 +1,100 @@
+//! The check before a scheduled full backup, on three real members.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+
+use etcd_charm_ports::etcd::KeyspaceMetrics;
+use etcd_charm_ports::etcd::test_server::{self, Pki, Server, eventually, join, on_every_version, settings};
+use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::world::comparison::RECORD_KEY;
+
+use super::*;
+use crate::backup::compactions::{Compactions, SCANNED_KEYS_MAX};
+use crate::comparison::OddMember;
+
+const VALUE: &[u8] = b"the value that was written";
+const CHANGED_VALUE: &[u8] = b"the value that was damaged";
+const SCANS: &str = "etcd_mvcc_hash_rev_duration_seconds_count ";
+const COMPACTIONS: &str = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count ";
+
+/// The sum of a counter over all servers.
+async fn count(servers: &[Server], series: &str) -> usize {
+    let mut sum = 0;
+    for server in servers {
+        let text = eventually(|| server.client.metrics()).await.unwrap();
+        sum += text.lines().find_map(|line| line.strip_prefix(series)).unwrap().parse::<usize>().unwrap();
+    }
+    sum
+}
+
+/// Compacts a few times, and returns the revision that the service would choose if the database were large.
+async fn compact(servers: &[Server]) -> Option<i64> {
+    let client = &servers[0].client;
+    let mut compactions = Compactions::default();
+    for _ in 0..3 {
+        let expected = count(servers, COMPACTIONS).await + servers.len();
+        let revision = eventually(|| client.put(b"tick", b"")).await.unwrap();
+        client.compact(revision, true).await.unwrap();
+        // A member stores no hash for a compaction that begins before the previous one has ended.
+        let have_ended =
+            async || (count(servers, COMPACTIONS).await >= expected).then_some(()).context("compacting");
+        insist(test_server::PATIENCE, have_ended).await.unwrap();
+        let metrics = client.keyspace_metrics().await.unwrap();
+        compactions
+            .record(Duration::ZERO, KeyspaceMetrics { keys: SCANNED_KEYS_MAX + metrics.keys, ..metrics });
+    }
+    client.put(b"tick", b"").await.unwrap();
+    compactions.revision_to_compare()
+}
+
+/// etcd maps its file into memory, so the running server sees the change. A pending write would undo it, so the member
+/// first catches up, and the defragmentation makes it commit.
+async fn change_value(server: &Server) {
+    eventually(|| server.client.confirm_quorum()).await.unwrap();
+    server.client.defragment(test_server::PATIENCE).await.unwrap();
+    let path = format!("{}/member/snap/db", server.settings.data_dir);
+    let contents = std::fs::read(&path).unwrap();
+    let file = File::options().write(true).open(path).unwrap();
+    for (offset, _) in (0..).zip(contents.windows(VALUE.len())).filter(|(_, bytes)| *bytes == VALUE) {
+        file.write_all_at(CHANGED_VALUE, offset).unwrap();
+    }
+}
+
+#[test]
+fn stored_hashes_save_the_scan_but_neither_hide_nor_invent_a_divergence() {
+    let pki = Pki::new();
+    on_every_version(async |binaries| {
+        let mut servers = vec![Server::start(&binaries, settings("etcd0", &pki), &pki).serving().await];
+        for name in ["etcd1", "etcd2"] {
+            servers.push(join(&binaries, &pki, &servers, settings(name, &pki), true).await);
+        }
+        let client = servers[0].client.clone();
+        client.put(b"key", VALUE).await.unwrap();
+        // etcd may work on a private copy of a keyspace that is smaller than a page.
+        client.put(b"padding", &[0; 8192]).await.unwrap();
+        let scans_in_check = async |servers: &[Server], compaction| {
+            let before = count(servers, SCANS).await;
+            ensure_same_data(&client, compaction).await.unwrap();
+            count(servers, SCANS).await - before
+        };
+
+        let compaction = compact(&servers).await;
+        let stores_hashes = binaries.version.minor > 4;
+        assert_eq!(scans_in_check(&servers, compaction).await == 0, stores_hashes);
+
+        servers[1].restart(&binaries).await;
+        eventually(|| servers[1].client.confirm_quorum()).await.unwrap();
+        assert_ne!(scans_in_check(&servers, compaction).await, 0, "a restarted member has no stored hash");
+        assert!(!client.has_key(RECORD_KEY).await.unwrap());
+
+        let before_damage = compact(&servers).await;
+        change_value(&servers[2]).await;
+        let after_damage = compact(&servers).await;
+        assert_eq!(servers[2].client.get(b"key").await.unwrap().unwrap(), CHANGED_VALUE);
+        let refusal = ensure_same_data(&servers[2].client, after_damage).await.unwrap_err();
+        assert!(refusal.is::<OddMember>(), "{refusal:#}");
+
+        assert_ne!(scans_in_check(&servers, before_damage).await, 0, "only a scan may clear a finding");
+        assert!(client.has_key(RECORD_KEY).await.unwrap());
+    });
+}
