@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::backups::seconds;
 use super::{figure, tell};
+use crate::backups::scheduled::{approach_backup, await_backup_without_scan};
 use crate::defragmenting::{await_unused_space, largest_mib, statuses};
 use crate::sim::{Bucket, Model, given, wait_until, wait_within};
 use crate::{NEXT, PROJECT};
@@ -52,6 +53,12 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     bench.measure("idle", || std::thread::sleep(IDLE_TIME));
     let scheduled = bench.measure("defragmentation in `defrag_window`", || defragment_on_schedule(model));
     assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
+    model.reset("defrag_window").wait_idle("etcd");
+    bench.add_unused_space();
+    bench.measure("`defrag local=true` on all units", || {
+        model.run(&["run", "etcd/0", "etcd/1", "etcd/2", "defrag", "local=true", "--wait=30m"]);
+    });
+    assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
     let baseline = bench.measure("baseline: `etcdctl defrag --cluster`", || {
         model.etcdctl(CLIENT_UNIT, "--command-timeout=5m defrag --cluster");
     });
@@ -68,6 +75,8 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     add_backup_store(model);
     let unit = leader();
     bench.measure("full backup", || drop(model.run_action(&unit, &["create-backup"])));
+    approach_backup(model);
+    bench.measure("scheduled full backup, with the wait for its start", || await_backup_without_scan(model));
     bench.measure("drill", || drop(model.run_action(&unit, &["verify-backup"])));
     bench.measure("rolling restart", || await_healthy(model.configure("snapshot_count=10001"), 3));
     bench.measure("a fourth unit joins", || await_healthy(model.add_units(1), 4));
@@ -90,9 +99,14 @@ impl Bench<'_> {
     }
 
     fn fill(&self) {
+        self.model
+            .shell(CLIENT_UNIT, &self.client_command("fill", &format!("/live/ {LIVE_MIB} {KEYS_PER_PAGE}")));
+        self.add_unused_space();
+    }
+
+    fn add_unused_space(&self) {
         let model = self.model;
         model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/deleted/ {DELETED_MIB} 1")));
-        model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/live/ {LIVE_MIB} {KEYS_PER_PAGE}")));
         model.etcdctl(CLIENT_UNIT, "--command-timeout=5m del --prefix /deleted/");
         model.run_action(CLIENT_UNIT, &["compact", "physical=true"]);
         await_unused_space(model, SMALL_MIB);
