@@ -2,6 +2,10 @@
 //! that such a release has begun.
 
 mod long {
+    use std::collections::BTreeSet;
+
+    use serde_json::Value;
+
     use crate::backups::put;
     use crate::backups::truth::{UNIT, await_health, checked, now, store};
     use crate::sim::{Bucket, Model, RESTART_MS, Writer, given, wait_until};
@@ -33,6 +37,32 @@ mod long {
         refresh_and_refresh_back("da55205b.charm");
     }
 
+    #[test]
+    fn a_cluster_of_0_8_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
+        refresh_and_refresh_back("ab7bcab9.charm");
+    }
+
+    /// The result keys of the reporting actions, each as `ACTION.KEY`, for the actions that the running charm has.
+    fn result_keys(model: &Model) -> BTreeSet<String> {
+        let declared = model.shell(UNIT, "cat /var/lib/juju/agents/unit-etcd-0/charm/actions.yaml");
+        await_health(model, UNIT, "ok");
+        let mut keys = BTreeSet::new();
+        for action in ["health", "checkup", "list-backups"] {
+            if declared.lines().any(|line| line == format!("{action}:")) {
+                collect_keys(action, &model.action(UNIT, &[action]).0, &mut keys);
+            }
+        }
+        keys
+    }
+
+    fn collect_keys(path: &str, value: &Value, keys: &mut BTreeSet<String>) {
+        keys.insert(path.to_owned());
+        // A warning comes and goes with the load on the host.
+        for (key, inner) in value.as_object().into_iter().flatten().filter(|(key, _)| *key != "warning") {
+            collect_keys(&format!("{path}.{key}"), inner, keys);
+        }
+    }
+
     fn refresh_and_refresh_back(package: &str) {
         let model = Model::new(PRESENT);
         let released = given("RELEASED_CHARMS").join(package);
@@ -46,12 +76,18 @@ mod long {
         store(&model, "state later");
         let writer = Writer::deploy(&model);
         let members = model.member_ids(UNIT);
+        let released_keys = result_keys(&model);
+        assert!(released_keys.contains("list-backups.output"), "{released_keys:?}");
 
         let (mut revisions, mut heartbeat_ms) = (vec![put(&model, "state first")], 100);
         for charm in [given("ETCD_CHARM"), released] {
             model.run(&["refresh", "etcd", "--path", &charm.display().to_string()]);
             model.settle(3);
             assert_eq!(checked(&model, &model.leader(), &[&early_time]), Ok(early_revision.clone()));
+            if charm == given("ETCD_CHARM") {
+                let missing = &released_keys - &result_keys(&model);
+                assert!(missing.is_empty(), "released result keys have disappeared: {missing:?}");
+            }
             // Each revision restarts all members, and takes a backup, so that it has written what it can.
             heartbeat_ms += 10;
             model.configure(&format!("heartbeat_interval={heartbeat_ms}")).settle(3);
