@@ -290,7 +290,9 @@ async fn given_up(
     let mut source = source.clone();
     history::newest(&source).filter(is_ancestor).filter(|_| plan.timeline.cluster == living.cluster)?;
     if living.revision <= plan.revision {
-        return Some(format!("nothing, unless clients write after revision {}", plan.revision));
+        // A cluster that was reverted may have other writes under the same revision numbers.
+        let is_same = living.is_proved && living.revision == plan.revision;
+        return is_same.then(|| format!("nothing, unless clients write after revision {}", plan.revision));
     }
     let later = counted(living.revision - plan.revision, "revision", "revisions");
     let revisions = format!("at least {later} after revision {}", plan.revision);
@@ -363,7 +365,8 @@ async fn living(
     if let Some(wanted) = wanted.filter(|_| settings.has_log()) {
         listing::await_revision(store, source, wanted, depth).await?;
     }
-    let is_proved = match confirmed.filter(|_| matches!(until, Until::Time(_) | Until::End)) {
+    let needs_proof = matches!(until, Until::Time(_) | Until::End) || source.highest_revision() == revision;
+    let is_proved = match confirmed.filter(|_| needs_proof) {
         Some((_, client)) => {
             matches!(member::lineage(&client, source, settings, 0).await, Ok(Lineage::Proved))
         }
