@@ -203,7 +203,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The backup service on {{ or $labels.juju_unit $labels.instance }} reports a failed or late operation."
+          summary: "The backup service on {{ or $labels.juju_unit $labels.instance }} reports a failed or late operation, or that the cluster has lost writes."
       - alert: EtcdBackupsLost
         expr: etcd_charm_backups_lost{juju_application="etcd"} == 1
         for: 1m

@@ -113,7 +113,7 @@ fn backups(facts: &Facts, now_s: u64) -> String {
         (
             "backups_failing",
             "Whether the backup service reports a problem.",
-            report.map(|it| it.trouble.is_some().into()),
+            report.map(|it| (it.trouble.is_some() || it.lost_writes.is_some()).into()),
         ),
         (
             "backups_lost",
@@ -165,7 +165,7 @@ fn certificates(facts: &Facts, now_s: i64) -> String {
 #[cfg(test)]
 mod tests {
     use etcd_charm_rules::decide::rig::worlds::first_hook;
-    use etcd_charm_rules::world::backups::Figures;
+    use etcd_charm_rules::world::backups::{Figures, LostWrites};
 
     use super::*;
 
@@ -189,6 +189,9 @@ mod tests {
                         backup_overdue_seconds 500,backup_log_lag_seconds 3,drill_age_seconds 1200,drill_passed 1";
         assert_eq!(series(&backups(&facts, 2000)).join(","), expected);
         assert!(series(&backups(&facts, 1001)).contains(&"backup_service_up 1"));
+        facts.report.as_mut().unwrap().lost_writes =
+            Some(LostWrites { from: 9, to: 5, restore_parameters: String::new() });
+        assert!(series(&backups(&facts, 1001)).contains(&"backups_failing 1"));
         facts.has_store = false;
         assert_eq!(series(&backups(&facts, 2000)), ["backups_configured 0"]);
     }

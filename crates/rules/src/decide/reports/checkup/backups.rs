@@ -75,6 +75,9 @@ pub(super) fn off_the_machines(w: &World, measured: &Measured) -> Option<Finding
 
 pub(super) fn taken(w: &World) -> Option<Finding> {
     let Some(service) = &w.host.daemons.backups else { return Some(without_store(w)) };
+    if let Some(warning) = backups::notices::lost_writes(w) {
+        return Some(Finding::new(warning.to_string()));
+    }
     let trouble = service.trouble(w.now_s).map_or(
         "the backup service has not yet confirmed that recent writes are backed up".to_owned(),
         |it| it.to_string(),
