@@ -8,7 +8,7 @@ use super::{Finding, Measured};
 use crate::decide::members::divergence;
 use crate::decide::reports::{ignored_options, link_faults, status, warnings};
 use crate::decide::wording;
-use crate::options::WantedRelease;
+use crate::options::{WantedChannel, WantedRelease};
 use crate::reason::Warning;
 use crate::remedy::{Remedy, joined};
 use crate::world::World;
@@ -163,7 +163,8 @@ pub(super) fn version(w: &World) -> Option<Finding> {
         return Some(Finding::new(concern).config(w, &format!("channel={channel}")));
     };
     // Many snap stores have no supported version, so the advice is a release.
-    let release = format!("bin-source={next}");
+    let has_channel = w.options.as_ref().is_ok_and(|options| options.channel != WantedChannel::Auto);
+    let release = format!("bin-source={next}{}", if has_channel { " channel=auto" } else { "" });
     Some(match w.options.as_ref().map(|options| &options.release) {
         Err(_) => Finding::new(format!("{concern}; correct the options first")),
         Ok(None) => {

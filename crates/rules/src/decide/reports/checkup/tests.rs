@@ -204,6 +204,7 @@ fn an_outdated_etcd_is_told_a_version_that_it_can_go_to() {
     };
     assert_eq!(told("3.3.27", json!({})), "config etcd channel=3.4/stable");
     assert_eq!(told("3.4.23", json!({})), "config etcd bin-source=3.5.33");
+    assert_eq!(told("3.4.23", json!({"channel": "3.4"})), "config etcd bin-source=3.5.33 channel=auto");
     assert_eq!(told("3.4.23", json!({"bin-source": "3.5.33"})), "status etcd");
     assert_eq!(told("3.6.4", json!({"bin-source": "3.6.4"})), "config etcd bin-source=3.6.14");
     let tarball = json!({"bin-source": "/etcd.tar.gz", "source-sum": "0".repeat(64)});
