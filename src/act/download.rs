@@ -235,6 +235,9 @@ async fn too_large(file: &Path) {
 
 fn check(archive: &Path, sum: &Checksum, wanted: &WantedRelease) -> Result<()> {
     let found = checksum(archive, sum)?;
+    if found == *sum {
+        return Ok(());
+    }
     let (origin, remedy) = match wanted {
         WantedRelease::Tarball { .. } => ("source-sum", "use the checksum from its publisher"),
         WantedRelease::Upstream { sum: Some(_), .. } => {
@@ -244,8 +247,11 @@ fn check(archive: &Path, sum: &Checksum, wanted: &WantedRelease) -> Result<()> {
             ("SHA256SUMS", "check whether a proxy alters the download")
         }
     };
-    ensure!(found == *sum, "{origin}: the file's checksum is {found}, not {}; {remedy}", sum.digits());
-    Ok(())
+    let message = format!("{origin}: the file's checksum is {found}, not {}; {remedy}", sum.digits());
+    if matches!(wanted, WantedRelease::Upstream { sum: None, .. }) {
+        bail!(message);
+    }
+    bail!(DownloadFault::WrongSum(message))
 }
 
 /// The file's checksum, of the same kind as `wanted`.

@@ -19,6 +19,9 @@ pub enum DownloadFault {
     /// The operator's own URL does not deliver the tarball.
     #[error("check the URL and the model's proxy settings")]
     Url,
+    /// The tarball does not match `source-sum`. The message has both checksums and the remedy.
+    #[error("{0}")]
+    WrongSum(String),
 }
 
 impl DownloadFault {
@@ -29,6 +32,9 @@ impl DownloadFault {
             }
             Self::GitHub(version) => {
                 Short::new(format!("cannot download etcd {version} from GitHub")).then("check the proxy")
+            }
+            Self::WrongSum(_) => {
+                Short::new("the tarball does not match source-sum").then("correct one of them")
             }
             Self::Url => Short::new("cannot download the tarball").then("check its URL and the proxy"),
         }
