@@ -27,7 +27,7 @@ fn services_reach_only_the_files_that_they_need() {
         UNIT,
         "mkdir -p /srv/backups /root/.ssh; echo key >/root/.ssh/key; cp -p /etc/shadow /etc/shadow-",
     );
-    model.configure("backup_directory=/srv/backups").settle(1);
+    model.reset("channel").configure("backup_directory=/srv/backups").settle(1);
     // After a boot, the services start before any hook has written to /run.
     model.reboot(UNIT).settle(1);
     model.await_backups(UNIT, "last drill passed");
@@ -43,6 +43,7 @@ fn services_reach_only_the_files_that_they_need() {
         model.shown(UNIT) == "active Healthy with 1 known peer"
     });
     assert_eq!(reachable(&model, "etcd-monitor"), "ca.crt server.key", "the new keys are hidden too");
+    assert_eq!(reachable(&model, "etcd-backup"), "ca.crt client.key");
     no_value_leaves_the_unit(&model, UNIT, "etcd_settings=log-level=debug");
     the_monitor_measures_the_data_but_cannot_read_it(&model);
     model.assert_no_hook_failed();

@@ -29,6 +29,7 @@ pub fn settings(cluster: ClusterId, era: u32) -> Settings {
         salt: Default::default(),
         location: Location::Directory("/srv".into()),
         quota_bytes: 0,
+        certificates: String::new(),
         proxies: Default::default(),
         schedule: "0/6:00".into(),
         keep: 1,

@@ -86,6 +86,7 @@ impl Stage {
             salt: Secret("salt".to_owned()),
             location: Location::Bucket(Box::new(Bucket::read(&bag, &bag, "backups").unwrap())),
             quota_bytes: 0,
+            certificates: String::new(),
             proxies: Default::default(),
             schedule: "yearly".to_owned(),
             keep: 1,

@@ -7,6 +7,7 @@
 pub(crate) mod encryption;
 pub(crate) mod notices;
 
+use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::quota_bytes;
 use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::times;
@@ -163,7 +164,14 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         log_window_s: options.log_window_s,
         recipients: encryption::recipients(w).keys().to_vec(),
         keys,
+        certificates: certificates_digest(w),
     }))
+}
+
+fn certificates_digest(w: &World) -> String {
+    let server = w.host.tls.credentials.as_ref().map_or("", |own| &own.server_certificate);
+    let member = w.host.tls.port_trust.member.as_ref().map_or("", |certificate| &certificate.fingerprint);
+    hex(sha256(format!("{server}{member}")))
 }
 
 /// The private keys from a Juju secret that the service has in its current settings.

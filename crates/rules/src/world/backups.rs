@@ -98,6 +98,10 @@ pub struct Settings {
     pub recipients: Vec<String>,
     /// The private keys for drills, and for restores that name no others.
     pub keys: Option<PrivateKeys>,
+    /// A digest of the unit's certificates. The sandbox does not hide a key file that was replaced after the service
+    /// started, so a new digest restarts the service.
+    #[serde(default)]
+    pub certificates: String,
 }
 
 impl Settings {
