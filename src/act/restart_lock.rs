@@ -82,8 +82,11 @@ pub async fn give_back_left_lock(world: &World) {
         return;
     }
     if world.host.software.pending_upgrade.is_none() || world.host.server.service != Service::Running {
-        release(world).await;
-    } else if let Err(error) = prolong(world).await {
+        return release(world).await;
+    }
+    // A renewal would make the other units report an unhealthy member as restarting again, however overdue it is.
+    let is_healthy = world.own_status().is_some_and(|own| world.is_healthy(own.member));
+    if is_healthy && let Err(error) = prolong(world).await {
         tracing::warn!(%error, "could not renew the restart lock for the unfinished version change");
     }
 }
