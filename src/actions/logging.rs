@@ -10,7 +10,7 @@ use super::redact::redact;
 use super::report::Report;
 
 /// The text parameters whose values are logged. Any other, such as `identity` or `source`, may contain a secret.
-const PUBLIC: [&str; 12] = [
+const PUBLIC: [&str; 11] = [
     "backup-id",
     "except",
     "key",
@@ -19,7 +19,6 @@ const PUBLIC: [&str; 12] = [
     "namespace",
     "prefix",
     "revision",
-    "target",
     "through",
     "time",
     "without",
@@ -91,7 +90,7 @@ mod tests {
 
     #[test]
     fn no_secret_parameter_is_logged() {
-        let given = json!({"identity": "HUSH", "source": "HUSH", "time": "AGE-SECRET-KEY-1HUSH", "revision": "latest"});
+        let given = json!({"identity": "HUSH", "source": "HUSH", "target": "https://a?sig=HUSH", "time": "AGE-SECRET-KEY-1HUSH", "revision": "latest"});
         let line = logged("restore", given).unwrap();
         assert!(line.contains("revision=\"latest\"") && !line.contains("HUSH"), "{line}");
     }
