@@ -8,6 +8,7 @@ use etcd_charm_ports::etcd::{Channel, Track, Version};
 use etcd_charm_ports::host::{self, Snap, SnapError, Written, files};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::RESTART_RULES;
+use etcd_charm_rules::event::Event;
 use etcd_charm_rules::reason::Reason;
 use etcd_charm_rules::state;
 use etcd_charm_rules::state::snapd_options::{Hold, STORE, SnapdRecord};
@@ -171,6 +172,11 @@ pub(super) async fn start_service(world: &World) -> Result<(), StepError> {
             // If snapd does not answer at all, it is not copying anything.
             Err(error) => tracing::warn!(%error, "cannot tell whether snapd is changing the etcd snap"),
         }
+    }
+    // The final status will not show this outage if the start succeeds.
+    if world.event == Event::UpdateStatus && world.attempts.done.is_empty() && world.own_record().was_member()
+    {
+        tracing::warn!("etcd was not running on this unit");
     }
     Ok(start().await?)
 }
