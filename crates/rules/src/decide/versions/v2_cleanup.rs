@@ -12,7 +12,7 @@ use crate::options::Options;
 use crate::reason::VersionReason;
 use crate::step::{Step, StepKind};
 use crate::world::versions::version_of;
-use crate::world::{Reading, World};
+use crate::world::{Reading, World, naming};
 
 /// Entries between two raft snapshots during that time: reached in seconds on an idle cluster, and no burden
 /// on a busy one.
@@ -102,7 +102,7 @@ pub(crate) fn who_is_not_ready(w: &World, goal: Minor) -> Option<String> {
         // One that is joining may have been sent an earlier log, and prepares once it votes.
         let is_ready = !member.learner && (has_moved || is_prepared);
         let called =
-            || if member.is_started() { member.name.clone() } else { format!("member {}", member.id) };
+            || if member.is_started() { naming::called(w, member) } else { format!("member {}", member.id) };
         (!is_ready).then(|| unit.map_or_else(called, |(unit, _)| unit.to_string()))
     })
 }
@@ -259,7 +259,7 @@ mod tests {
         assert_eq!(who_is_not_ready(&w, WITHOUT_V2), None, "it has moved already");
         let record = w.peers.units.remove(&unit).unwrap();
         let who = who_is_not_ready(&w, WITHOUT_V2);
-        assert_eq!(who.as_deref(), Some("etcd2"), "a member that no unit reports");
+        assert_eq!(who.as_deref(), Some("etcd/2"), "a member that no unit reports");
         w.peers.units.insert(unit, record);
         w.host.server.restart_due = Some(RestartDue::default());
         assert_eq!(ready_for(&w), None);
@@ -274,7 +274,7 @@ mod tests {
         assert_eq!(who_is_not_ready(&w, WITHOUT_V2).as_deref(), Some("member 67"));
         members[3] = member(3, true);
         w.etcd.membership = Membership::Confirmed(members);
-        assert_eq!(waits(&w), "waiting channel 3.6/stable: preparing the upgrade to 3.6: waiting for etcd3");
+        assert_eq!(waits(&w), "waiting channel 3.6/stable: preparing the upgrade to 3.6: waiting for etcd/3");
     }
 
     #[test]
