@@ -100,7 +100,8 @@ fn a_check_changes_nothing(model: &Model) {
     assert_eq!(said, ["3.5", "200", "off", "none", "2147483648"], "{results}");
     let plan = results["plan"].as_str().unwrap();
     let steps = [
-        "kube-controller-manager and kube-scheduler\nthe old cluster will be fenced",
+        "first stop all clients, because",
+        "\nthe old cluster will be fenced",
         "join the new cluster: etcd/1, etcd/2\n",
     ];
     assert!(steps.iter().all(|step| plan.contains(step)), "{plan}");
