@@ -19,7 +19,7 @@ pub enum Flag {
 /// - if the message can be too long for the table of `juju status`, its [`Short`](super::Short) form. That is either
 ///   `short`, with alternative format strings for the cause and an optional `next` step, or `short_from`, an expression
 ///   for a cause that one of the fields describes;
-/// - optionally its `flags`, each a [`Flag`](super::Flag);
+/// - optionally its `flags`, each a [`Flag`];
 /// - its `meaning` and `remedy`, in Markdown; links are relative to the page.
 macro_rules! reasons {
     (
