@@ -101,10 +101,12 @@ format: needs-format ## format the sources
 	@$(if $(wildcard $(TOFU)),$(TOFU) fmt -recursive terraform,echo 'format: terraform/ is left out: run "make setup"')
 
 # The first run sees the crates as they are shipped, without the helpers for tests and what those are allowed.
+# The last run adds the end-to-end tests, which --all-targets leaves out.
 lint: needs-lint ## check formatting and run clippy; warnings are errors
 	@cargo fmt --all --check
 	@cargo clippy --locked --workspace -- -D warnings
-	@cargo clippy --locked --workspace --all-targets --test '*' --features against-etcd -- -D warnings
+	@cargo clippy --locked --workspace --all-targets --features against-etcd -- -D warnings
+	@cargo clippy --locked --workspace --test '*' --features against-etcd -- -D warnings
 
 # Starts no etcd. Runs fewer generated cases than `cargo test`.
 unit: export PROPTEST_CASES := 30
