@@ -5,6 +5,7 @@ PLATFORM ?= $(ARCHITECTURE)
 # Set only on the command line: a variable of this name in the environment is not meant for the charm.
 BASE :=
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
+TESTED_TRACKS := $(shell sed -n 's|^\([0-9.]*\)/stable .*|\1|p' scripts/etcd/versions)
 
 # The tests and the demo find these through their environment.
 export ETCD_CHARM := $(CURDIR)/etcd_$(ARCHITECTURE).charm
@@ -136,12 +137,12 @@ test-all: machines needs-test-all ## run all tests except the long ones: make te
 # The image and the largest crates each use only one processor, so they are made side by side. Nothing goes through the pipe;
 # the second attempt fails if the first one has. `make -n` would run a line that names $(MAKE) itself.
 BESIDE := $(MAKE)
-test-rest: machines needs-test-rest sim ## run the part of make test-all that make test skips: linters, all generated cases, tests against etcd 3.4 to 3.7, and all end-to-end tests on the packed charm
+test-rest: machines needs-test-rest sim ## run the part of make test-all that make test skips: linters, all generated cases, tests against the other etcd versions, and all end-to-end tests on the packed charm
 	@scripts/as-root $(JUJU_SIM) image >&2 | $(BESIDE) charm lint doc PLATFORM=$(ARCHITECTURE)
 	@scripts/as-root $(JUJU_SIM) image
 	@scripts/lint-python
 	@ETCD_TRACKS=3.5 cargo test --locked --quiet --workspace --lib --features against-etcd -- decide::rig:: simulation:: $(SLOW_UNIT_TESTS)
-	@ETCD_TRACKS='3.4 3.6 3.7' scripts/test
+	@ETCD_TRACKS='$(filter-out 3.5,$(TESTED_TRACKS))' scripts/test
 	@JUJU= IMITATE=4.0 scripts/integration -q
 
 integration: needs-integration sim ## run the integration tests on juju-sim as Juju 3.6 and 4.0 (JUJU=juju uses a real controller)

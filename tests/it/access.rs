@@ -8,7 +8,7 @@ use crate::on_kinds;
 use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, test_charm, wait_until};
 use table::{COMMON, carry, etcdctl, pack};
 
-on_kinds!(who_can_do_what: OLD_ETCD; COMING);
+on_kinds!(who_can_do_what: OLD_ETCD; NEWEST);
 
 fn who_can_do_what(kind: Kind) {
     let model = Model::new(kind);
@@ -121,7 +121,7 @@ mod long {
     use super::*;
     use crate::sim::given;
     use crate::taking_over::{take_over, with_earlier_charm};
-    use crate::{COMING, PRESENT};
+    use crate::{NEWEST, PRESENT};
 
     #[test]
     fn a_cluster_of_the_python_charm_turns_access_control_on_under_load() {
@@ -267,7 +267,7 @@ mod long {
     #[cfg(target_arch = "x86_64")]
     #[test]
     fn kubernetes_writes_and_compacts_beside_a_confined_consumer() {
-        let model = Model::with_cluster(COMING, 3);
+        let model = Model::with_cluster(NEWEST, 3);
         model.make_consumer("calico");
         let kubernetes = crate::sim::Kubernetes::deploy_with(&model, "--etcd-compaction-interval=5s");
         model.run(&["config", "etcd", "client_access=by_role", "client_prefixes=calico=/calico/"]);

@@ -17,7 +17,7 @@ use serde_json::Value;
 use self::without_juju::{Moment, read_only_keys};
 use crate::incidents::assert_as_documented;
 use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, run_script, wait_until};
-use crate::{COMING, OLD, PRESENT};
+use crate::{NEWEST, OLD, PRESENT};
 
 const NAGIOS: &str = "/usr/local/lib/nagios/plugins/check_etcd_backups /run/etcd-backup/nagios; echo $?";
 
@@ -46,7 +46,7 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
     let objects = home.path().join("objects.tar");
     let Lost { source, lease, moment } = the_old_model(recipient.trim(), &objects);
 
-    let model = cluster(COMING, 1, &[]);
+    let model = cluster(NEWEST, 1, &[]);
     model.make_bucket(Bucket::MinioOnTrack2, Some(&objects));
     model.settle(1);
     let listed = model.await_backups("etcd/0", "(this application)");

@@ -274,5 +274,5 @@ mod long {
         }
     }
 
-    on_kinds!(every_remembered_answer_is_jujus: PRESENT; OLD, COMING);
+    on_kinds!(every_remembered_answer_is_jujus: PRESENT; OLD, NEWEST);
 }

@@ -3,9 +3,9 @@
 //! calls.
 
 use crate::sim::{Kind, Model, Writer};
-use crate::{COMING, OLD, PRESENT, certificates, defragmenting, on_kinds, restoring, upgrading};
+use crate::{NEWEST, OLD, PRESENT, certificates, defragmenting, on_kinds, restoring, upgrading};
 
-on_kinds!(killed_at_every_call_while_a_cluster_forms_and_grows: COMING; OLD, PRESENT, NEXT);
+on_kinds!(killed_at_every_call_while_a_cluster_forms_and_grows: NEWEST; ALL);
 
 /// The longest interruption that a client may see while servers restart or leave; a hook that is killed
 /// repeatedly takes longer.
@@ -60,7 +60,7 @@ mod long {
 
     #[test]
     fn killed_at_every_call_while_the_only_unit_is_replaced() {
-        let model = Model::with_cluster(COMING, 1);
+        let model = Model::with_cluster(NEWEST, 1);
         let writer = Writer::deploy(&model);
         model.kill_every_hook(&["etcd/0"], STEP);
         model.add_units(1).kill_every_hook(&["etcd/1"], STEP);

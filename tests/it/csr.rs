@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::certificates::{SIGNERS_CLIENTS, assert_identities_stay, in_use, shared};
 use crate::sim::{Kind, Model, RESTART_MS, Writer, wait_until};
-use crate::{COMING, OLD, PRESENT};
+use crate::{NEWEST, OLD, PRESENT};
 
 const COMMON: &str = "/var/snap/etcd/common";
 const REQUEST: &str = "/var/lib/etcd-charm/request.json";
@@ -217,7 +217,7 @@ mod long {
 
     #[test]
     fn an_authority_that_signs_requests_replaces_one_that_creates_keys() {
-        let model = with_authority(COMING);
+        let model = with_authority(NEWEST);
         model.deploy_easyrsa();
         model.deploy_etcd_with(3, SIGNERS_CLIENTS);
         model.integrate("etcd", "easyrsa").settle(3);

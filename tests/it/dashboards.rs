@@ -9,7 +9,7 @@ use crate::on_kinds;
 use crate::sim::{Active, Cos, Kind, Model, given, run_script, wait_until};
 
 // On Juju 4.0 no hook tells a unit that it is no longer leader.
-on_kinds!(prometheus_and_grafana_follow_the_cluster: OLD; COMING);
+on_kinds!(prometheus_and_grafana_follow_the_cluster: OLD; NEWEST);
 
 /// Related before there is an etcd; then another unit, another leader, another Prometheus, a rejection, one
 /// unit fewer, another port, and the end.

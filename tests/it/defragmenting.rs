@@ -152,8 +152,8 @@ mod long {
     /// The raft leader keeps only 5,000 writes for a member that is down.
     const BUSY_WRITES: u64 = 6500;
 
-    on_kinds!(a_busy_member_shrinks_and_keeps_voting: NEXT; OLD, PRESENT, COMING);
-    on_kinds!(a_member_comes_back_from_an_interrupted_defragmentation: OLD; PRESENT, NEXT, COMING);
+    on_kinds!(a_busy_member_shrinks_and_keeps_voting: NEXT; ALL);
+    on_kinds!(a_member_comes_back_from_an_interrupted_defragmentation: OLD; ALL);
 
     fn hold_in_window(model: &Model) -> Held<'_> {
         Held::start(model, || {

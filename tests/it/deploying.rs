@@ -4,8 +4,8 @@ use crate::incidents::assert_as_documented;
 use crate::sim::{Kind, Model};
 use crate::{actions, certificates, echoes, on_kinds, patches};
 
-on_kinds!(one_unit_is_related_to_the_authority_before_it_is_up: PRESENT; OLD, NEXT, COMING);
-on_kinds!(three_units_form_a_cluster_without_update_status: COMING; OLD, PRESENT, NEXT);
+on_kinds!(one_unit_is_related_to_the_authority_before_it_is_up: PRESENT; ALL);
+on_kinds!(three_units_form_a_cluster_without_update_status: NEWEST; ALL);
 
 /// The unit then also gets the wrong input that needs no second unit.
 fn one_unit_is_related_to_the_authority_before_it_is_up(kind: Kind) {
@@ -124,7 +124,7 @@ fn consumers_get_the_same_from_every_unit(model: &Model) {
 mod long {
     use super::*;
 
-    on_kinds!(five_units_form_a_cluster_when_the_authority_is_related_late: PRESENT; OLD, NEXT, COMING);
+    on_kinds!(five_units_form_a_cluster_when_the_authority_is_related_late: PRESENT; ALL);
 
     fn five_units_form_a_cluster_when_the_authority_is_related_late(kind: Kind) {
         let model = Model::new(kind);

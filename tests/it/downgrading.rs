@@ -59,9 +59,7 @@ mod long {
     fn an_upgrade_that_has_reached_only_one_unit_is_called_off() {
         let model = Model::with_cluster(OLD, 2);
         let writer = Writer::deploy(&model);
-        for (old, new) in
-            [("3.4/stable", "3.5/candidate"), ("3.5/candidate", "3.6/stable"), ("3.6/stable", "3.7/stable")]
-        {
+        for [old, new] in crate::UPGRADE_PATH.array_windows() {
             move_to(&model, old);
             model.shell("etcd/1", NO_STORE);
             model.configure(&format!("channel={new}"));

@@ -13,7 +13,7 @@ const CLIENTS: [(&str, &str, usize); 4] =
 
 const COMMON: &str = "/var/snap/etcd/common";
 
-on_kinds!(everyone_is_served_whatever_happens: COMING; OLD);
+on_kinds!(everyone_is_served_whatever_happens: NEWEST; OLD);
 
 /// All are related before there is an authority, and so before there is a cluster.
 fn everyone_is_served_whatever_happens(kind: Kind) {

@@ -6,7 +6,7 @@ use crate::incidents::assert_as_documented;
 use crate::on_kinds;
 use crate::sim::{Kind, Model, Writer};
 
-on_kinds!(certificates_come_from_the_application_itself: OLD; PRESENT, NEXT, COMING);
+on_kinds!(certificates_come_from_the_application_itself: OLD; ALL);
 
 const COMMON: &str = "/var/snap/etcd/common";
 

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::sim::{Kind, Kubernetes, Model};
 use crate::{PRESENT, on_kinds};
 
-on_kinds!(kubernetes_stays_right_through_a_restart_and_two_restores: COMING; OLD, PRESENT);
+on_kinds!(kubernetes_stays_right_through_a_restart_and_two_restores: NEWEST; OLD, PRESENT);
 
 /// The second restore starts from the same revision as the first, but the API server has seen more by then.
 fn kubernetes_stays_right_through_a_restart_and_two_restores(kind: Kind) {
@@ -122,7 +122,7 @@ mod long {
         kubernetes.judge("scaling in", 3);
         model.run_action("etcd/0", &["maintain"]);
         kubernetes.judge("maintain", 3);
-        for channel in ["3.5/candidate", "3.6/stable", "3.7/stable"] {
+        for channel in &crate::UPGRADE_PATH[1..] {
             move_to(&model, channel);
             kubernetes.judge(&format!("the upgrade to {channel}"), 3);
         }

@@ -5,7 +5,7 @@ use crate::sim::{Active, Blocked, Kind, Model, Writer, wait_until};
 use crate::walking::assert_on;
 use crate::{NEXT, PRESENT, on_kinds};
 
-on_kinds!(a_dead_machine_is_healed_by_the_leader: COMING; OLD, PRESENT, NEXT);
+on_kinds!(a_dead_machine_is_healed_by_the_leader: NEWEST; ALL);
 
 /// A vanished machine costs an election, but no key.
 pub const GAP_MS: u64 = 8000;

@@ -83,53 +83,12 @@ mod terraform;
 mod unreadable;
 mod upgrading;
 mod users;
+mod versions;
 mod walking;
 
-use sim::Kind;
+use versions::{
+    ALL, NEWEST, NEWEST_ETCD, NEXT, OLD, OLD_ETCD, PRESENT, SECOND_NEWEST, UPGRADE_PATH, on_kinds,
+};
 
 /// The project's top directory.
 pub const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-
-/// Juju 2.9 with etcd 3.4.
-pub const OLD: Kind = Kind { juju: "2.9", channel: "3.4/stable", machines: None };
-/// Juju 3.6 with etcd 3.5.
-pub const PRESENT: Kind = Kind { juju: "3.6", channel: "3.5/stable", machines: None };
-/// Juju 3.6 with etcd 3.6.
-pub const NEXT: Kind = Kind { juju: "3.6", channel: "3.6/stable", machines: None };
-/// Juju 4.0 with etcd 3.7.
-pub const COMING: Kind = Kind { juju: "4.0", channel: "3.7/stable", machines: None };
-/// Juju 3.6 with etcd 3.4.
-pub const OLD_ETCD: Kind = Kind { juju: PRESENT.juju, ..OLD };
-/// Juju 3.6 with etcd 3.7.
-pub const COMING_ETCD: Kind = Kind { juju: PRESENT.juju, ..COMING };
-
-/// Creates the tests of a scenario, which is a function of a [`Kind`]. The kinds after the semicolon are in a module
-/// `other_versions`.
-#[macro_export]
-macro_rules! on_kinds {
-    ($scenario:ident: $usual:ident; $($other:ident),+) => {
-        mod $scenario {
-            use super::$scenario as scenario;
-
-            $crate::on_kinds!($usual);
-
-            mod other_versions {
-                use super::scenario;
-
-                $($crate::on_kinds!($other);)+
-            }
-        }
-    };
-    (OLD) => { $crate::on_kinds!(juju_2_9_etcd_3_4 = OLD); };
-    (OLD_ETCD) => { $crate::on_kinds!(juju_3_6_etcd_3_4 = OLD_ETCD); };
-    (PRESENT) => { $crate::on_kinds!(juju_3_6_etcd_3_5 = PRESENT); };
-    (NEXT) => { $crate::on_kinds!(juju_3_6_etcd_3_6 = NEXT); };
-    (COMING_ETCD) => { $crate::on_kinds!(juju_3_6_etcd_3_7 = COMING_ETCD); };
-    (COMING) => { $crate::on_kinds!(juju_4_0_etcd_3_7 = COMING); };
-    ($name:ident = $kind:ident) => {
-        #[test]
-        fn $name() {
-            scenario($crate::$kind);
-        }
-    };
-}

@@ -8,8 +8,8 @@ use crate::incidents::assert_as_documented;
 use crate::sim::{ETCDCTL, Kind, Model, Writer};
 use crate::{defragmenting, on_kinds};
 
-on_kinds!(a_healthy_cluster_is_maintained: COMING_ETCD; OLD, PRESENT, NEXT);
-on_kinds!(a_full_database_takes_a_larger_quota: OLD; PRESENT, NEXT, COMING_ETCD);
+on_kinds!(a_healthy_cluster_is_maintained: NEWEST_ETCD; ALL_WITHOUT_JUJU_4);
+on_kinds!(a_full_database_takes_a_larger_quota: OLD; ALL_WITHOUT_JUJU_4);
 
 /// The longest interruption that a client may see from a busy member.
 const GAP_MS: u64 = 2000;
@@ -406,6 +406,6 @@ mod long {
         model.assert_no_hook_failed();
     }
 
-    on_kinds!(hooks_end_nospace_without_a_member_and_after_its_return: COMING_ETCD; OLD, PRESENT, NEXT);
-    on_kinds!(a_full_database_is_cured_by_maintain: NEXT; OLD, PRESENT, COMING_ETCD);
+    on_kinds!(hooks_end_nospace_without_a_member_and_after_its_return: NEWEST_ETCD; ALL_WITHOUT_JUJU_4);
+    on_kinds!(a_full_database_is_cured_by_maintain: NEXT; ALL_WITHOUT_JUJU_4);
 }

@@ -4,7 +4,7 @@ use crate::incidents::assert_as_documented;
 use crate::on_kinds;
 use crate::sim::{Kind, Model, wait_until};
 
-on_kinds!(nagios_reports_problems_and_also_when_it_cannot_check: OLD; NEXT, PRESENT, COMING_ETCD);
+on_kinds!(nagios_reports_problems_and_also_when_it_cannot_check: OLD; ALL_WITHOUT_JUJU_4);
 
 const SERVICE: &str = "check_snap.etcd.etcd";
 const ALARMS: &str = "check_etcd-alarms";

@@ -139,5 +139,5 @@ mod long {
     use super::*;
     use crate::on_kinds;
 
-    on_kinds!(network_faults_are_named: NEXT; OLD, PRESENT, COMING_ETCD);
+    on_kinds!(network_faults_are_named: NEXT; ALL_WITHOUT_JUJU_4);
 }

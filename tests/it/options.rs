@@ -156,7 +156,7 @@ fn options_of(kind: Kind) -> (Vec<(&'static str, &'static str)>, Vec<String>) {
     (at_start, at_once.collect())
 }
 
-on_kinds!(only_what_etcd_reads_at_its_start_restarts_it: COMING; OLD);
+on_kinds!(only_what_etcd_reads_at_its_start_restarts_it: NEWEST; OLD);
 
 fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
     let model = Model::new(kind);

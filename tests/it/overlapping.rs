@@ -11,14 +11,13 @@ use std::time::Instant;
 
 use self::command::Command;
 use self::operator::Operator;
+use crate::UPGRADE_PATH;
 use crate::sim::{Bucket, Kind, Model, Writer, wait_until};
 
 const DEFAULT_ROUNDS: &str = "5";
 /// A new address during a change of the binding chains several startup timeouts and waits for the restart lock, each of
 /// about a minute.
 const REBINDING_TIMEOUT: &str = "15m";
-/// The upgrade path. The step to 3.6 needs a recent patch of 3.5.
-const CHANNELS: [&str; 4] = ["3.4/stable", "3.5/candidate", "3.6/stable", "3.7/stable"];
 
 fn rounds(mut rng: fastrand::Rng) -> Vec<Vec<Command>> {
     let wanted = std::env::var("TEST_ROUNDS").unwrap_or_else(|_| DEFAULT_ROUNDS.to_owned());
@@ -30,12 +29,12 @@ fn rounds(mut rng: fastrand::Rng) -> Vec<Vec<Command>> {
     wanted.split(',').map(|round| round.split_whitespace().map(parse).collect()).collect()
 }
 
-/// `channel` is the index in [`CHANNELS`] of the version that is deployed.
+/// `channel` is the index in [`UPGRADE_PATH`] of the version that is deployed.
 fn the_cluster_recovers_from_overlapping_commands(channel: usize) {
     let seed: u64 = std::env::var("PROPTEST_RNG_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let mut rng = fastrand::Rng::with_seed(seed << 2 | channel as u64);
+    let mut rng = fastrand::Rng::with_seed(seed.wrapping_mul(UPGRADE_PATH.len() as u64) + channel as u64);
     let rounds = rounds(rng.fork());
-    let model = Model::with_quick_retries(Kind { channel: CHANNELS[channel], ..crate::PRESENT });
+    let model = Model::with_quick_retries(Kind { channel: UPGRADE_PATH[channel], ..crate::PRESENT });
     model.make_cluster(3);
     model.configure("ca_change_delay=10s");
     model.make_bucket(Bucket::MinioOnTrack2, None);
@@ -58,11 +57,11 @@ fn the_cluster_recovers_from_overlapping_commands(channel: usize) {
         await_health(&model, operator.units);
         model.assert_hooks_only_refused_to_leave();
         writer.assert_working();
-        assert_consistent(&model, CHANNELS[operator.channel]);
+        assert_consistent(&model, UPGRADE_PATH[operator.channel]);
         eprintln!(
             "round {} passed on {} after {:.0?}",
             played.len(),
-            CHANNELS[operator.channel],
+            UPGRADE_PATH[operator.channel],
             begun.elapsed()
         );
     }
@@ -99,23 +98,5 @@ fn assert_consistent(model: &Model, channel: &str) {
 mod long {
     use super::the_cluster_recovers_from_overlapping_commands as scenario;
 
-    #[test]
-    fn starting_on_etcd_3_4() {
-        scenario(0);
-    }
-
-    #[test]
-    fn starting_on_etcd_3_5() {
-        scenario(1);
-    }
-
-    #[test]
-    fn starting_on_etcd_3_6() {
-        scenario(2);
-    }
-
-    #[test]
-    fn starting_on_etcd_3_7() {
-        scenario(3);
-    }
+    crate::versions::tests_on_upgrade_path!();
 }

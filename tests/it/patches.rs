@@ -152,7 +152,7 @@ mod long {
         model.reset("channel").settle(3);
         a_snap_that_fails_is_called_off(&model, &snap("3.4/stable"));
         let writer = Writer::deploy(&model);
-        for channel in ["3.5/candidate", "3.6/stable", "3.7/stable"] {
+        for channel in &crate::UPGRADE_PATH[1..] {
             model.attach(&snap(channel)).settle(3);
             model.check_all().settle(3);
             let (health, _) = model.action("etcd/0", &["health"]);

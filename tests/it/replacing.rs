@@ -2,7 +2,7 @@
 
 use crate::sim::{Kind, Model, Writer, wait_until};
 use crate::walking::move_to;
-use crate::{COMING, NEXT, PRESENT, on_kinds};
+use crate::{NEWEST, PRESENT, SECOND_NEWEST, on_kinds};
 
 /// Members hand over before they leave; clients learn about the new ones one after the other.
 const GAP_MS: u64 = 8000;
@@ -122,9 +122,9 @@ mod long {
 
     #[test]
     fn three_units_are_replaced_at_once_juju_4_0() {
-        let model = all_are_replaced_at_once(Kind { channel: NEXT.channel, ..COMING }, 3);
+        let model = all_are_replaced_at_once(Kind { channel: SECOND_NEWEST.channel, ..NEWEST }, 3);
         // This Juju version keeps listing the old units and what they have published, but nobody waits for them.
-        move_to(&model, COMING.channel);
+        move_to(&model, NEWEST.channel);
     }
 
     #[test]

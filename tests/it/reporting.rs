@@ -2,13 +2,13 @@
 
 use crate::sim::{Blocked, Model, wait_until};
 use crate::walking::assert_on;
-use crate::{COMING, NEXT};
+use crate::{NEWEST, SECOND_NEWEST};
 
 const UNITS: [&str; 3] = ["etcd/0", "etcd/1", "etcd/2"];
 
 #[test]
 fn only_a_member_that_does_not_return_is_reported_as_a_fault() {
-    let model = Model::with_cluster(NEXT, 3);
+    let model = Model::with_cluster(SECOND_NEWEST, 3);
     open_watches(&model);
     let known = statuses(&model).len();
 
@@ -18,11 +18,11 @@ fn only_a_member_that_does_not_return_is_reported_as_a_fault() {
         assert!(restart.wait().unwrap().success());
         assert_eq!(model.restarts(unit), 1);
     }
-    let version = format!(", {},", COMING.version());
-    model.configure(&format!("channel={}", COMING.channel));
+    let version = format!(", {},", NEWEST.version());
+    model.configure(&format!("channel={}", NEWEST.channel));
     check_until(&model, || model.etcdctl("etcd/2", "endpoint status || true").contains(&version));
     model.check_all().settle(3);
-    assert_on(&model, COMING.channel);
+    assert_on(&model, NEWEST.channel);
 
     let shown = statuses(&model).split_off(known);
     assert!(shown.iter().any(|status| status.contains("waiting Waiting for etcd/")), "{shown:#?}");

@@ -3,7 +3,7 @@
 use crate::sim::{Kind, Model, Writer};
 use crate::{PRESENT, on_kinds};
 
-on_kinds!(a_restore_takes_the_whole_cluster_along: OLD; PRESENT, NEXT, COMING_ETCD);
+on_kinds!(a_restore_takes_the_whole_cluster_along: OLD; ALL_WITHOUT_JUJU_4);
 
 const UNPACKED: &str = "test -e /var/snap/etcd/current/restore.new/snapshot.db";
 /// The two phases of the journal.
@@ -277,7 +277,7 @@ fn a_cluster_that_lost_all_data_starts_from_the_store_or_a_snapshot() {
 mod long {
     use super::*;
 
-    on_kinds!(a_snapshot_becomes_a_new_cluster: NEXT; OLD, PRESENT, COMING_ETCD);
+    on_kinds!(a_snapshot_becomes_a_new_cluster: NEXT; ALL_WITHOUT_JUJU_4);
 
     on_kinds!(a_backup_of_v2_keys_comes_back: OLD; PRESENT);
 }

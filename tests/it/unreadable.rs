@@ -2,12 +2,12 @@
 //! everything else continues.
 
 use crate::sim::{Active, Kind, Model, Writer};
-use crate::{COMING, on_kinds};
+use crate::{NEWEST, on_kinds};
 
-on_kinds!(a_relation_that_cannot_be_read_delays_nothing_else: COMING; PRESENT);
+on_kinds!(a_relation_that_cannot_be_read_delays_nothing_else: NEWEST; PRESENT);
 
 fn a_relation_that_cannot_be_read_delays_nothing_else(kind: Kind) {
-    let words = if kind.juju == COMING.juju { "relation not found" } else { "permission denied" };
+    let words = if kind.juju == NEWEST.juju { "relation not found" } else { "permission denied" };
     let model = Model::with_cluster(kind, 1);
     model.deploy_consumer("consumer");
     model.deploy_consumer("lost");
@@ -50,7 +50,7 @@ fn a_relation_that_cannot_be_read_delays_nothing_else(kind: Kind) {
 /// Juju 4 deletes it at once if the application's last unit is blocked.
 #[test]
 fn a_unit_leaves_although_its_peer_relation_is_gone() {
-    let model = Model::new(COMING);
+    let model = Model::new(NEWEST);
     model.deploy_etcd(1);
     model.wait_all_blocked("Missing relation");
     let peers = model.exec("etcd/0", "relation-ids cluster");

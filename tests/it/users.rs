@@ -4,7 +4,7 @@ use crate::sim::{Kind, Model, RESTART_MS, Writer};
 use crate::taking_over::{take_over, with_earlier_charm};
 use crate::{OLD, PRESENT, on_kinds};
 
-on_kinds!(the_users_of_an_operator_do_not_lock_the_charm_out: NEXT; OLD, PRESENT, COMING_ETCD);
+on_kinds!(the_users_of_an_operator_do_not_lock_the_charm_out: NEXT; ALL_WITHOUT_JUJU_4);
 
 const TOLD: &str = "blocked etcd's users and roles are on, and the charm's user client lacks the role root: on any unit, run \
      etcdctl --user root user add client --no-password, then etcdctl --user root user grant-role client root";

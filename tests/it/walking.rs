@@ -82,16 +82,17 @@ fn replace_two_members_on_an_early_3_5(model: &Model) {
 
 mod long {
     use super::*;
+    use crate::UPGRADE_PATH;
 
     /// An election, which etcd begins within two seconds, and the time that the client takes to find its winner.
     const ELECTION_MS: u64 = 3000;
 
     /// From the store as far as its versions go, then with upstream releases, which replace the snap.
     #[test]
-    fn three_units_of_the_python_charm_go_from_3_4_to_3_7() {
+    fn three_units_of_the_python_charm_go_from_3_4_to_the_newest_etcd() {
         let folder = folder();
-        let releases = ["3.5/candidate", "3.6/stable", "3.7/stable"]
-            .map(|channel| (channel, options("/srv", &upstream(channel, folder.path()))));
+        let release = |&channel| (channel, options("/srv", &upstream(channel, folder.path())));
+        let releases = Vec::from_iter(UPGRADE_PATH[1..].iter().map(release));
         let model = left_on_3_4();
         let writer = Writer::start(&model, "consumer/0");
         let before = model.member_ids("etcd/0");
@@ -112,7 +113,7 @@ mod long {
         }
         writer.stop(RESTART_MS);
         let saved = model.log().matches("saved a snapshot before the upgrade").count();
-        assert!(saved >= 3, "only {saved} snapshots for three minor versions");
+        assert!(saved >= releases.len(), "only {saved} snapshots for {} minor versions", releases.len());
         assert_eq!(model.member_ids("etcd/0"), before);
         for unit in model.units("etcd") {
             let left = model.shell(
@@ -128,14 +129,13 @@ mod long {
     /// In the middle of each upgrade a machine loses power, a different one each time. All upgrades use
     /// the snap.
     #[test]
-    fn machines_die_on_the_way_from_3_4_to_3_7() {
+    fn machines_die_on_the_way_from_3_4_to_the_newest_etcd() {
         let model = left_on_3_4();
         let writer = Writer::start(&model, "consumer/0");
         move_while_it_dies(&model, "3.5/stable", "etcd/0");
         replace_two_members_on_an_early_3_5(&model);
-        for (channel, victim) in
-            [("3.5/candidate", "etcd/3"), ("3.6/stable", "etcd/4"), ("3.7/stable", "etcd/0")]
-        {
+        let victims = ["etcd/3", "etcd/4", "etcd/0"].into_iter().cycle();
+        for (channel, victim) in UPGRADE_PATH[1..].iter().zip(victims) {
             move_while_it_dies(&model, channel, victim);
         }
         writer.stop(ELECTION_MS);

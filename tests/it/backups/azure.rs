@@ -6,7 +6,7 @@ mod long {
     use crate::backups::without_juju::Moment;
     use crate::backups::{cluster, put, text};
     use crate::sim::{Model, given, run_script, wait_until};
-    use crate::{COMING, PRESENT};
+    use crate::{NEWEST, PRESENT};
 
     const UNIT: &str = "etcd/0";
     const INTEGRATOR: &str = "azure-storage-integrator";
@@ -85,7 +85,7 @@ mod long {
         old.run(&["scp", &format!("{UNIT}:/tmp/blobs.tar"), &blobs.display().to_string()]);
         drop(old);
 
-        let new = cluster(COMING, 1, &[IDENTITY]);
+        let new = cluster(NEWEST, 1, &[IDENTITY]);
         new.settle(1);
         give_identity(&new, &key);
         copy_to_unit(&new, &blobs);

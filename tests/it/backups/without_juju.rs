@@ -58,11 +58,10 @@ mod long {
     use super::*;
     use crate::backups::cluster;
     use crate::sim::{Kind, given, run_script};
-    use crate::{COMING, NEXT, OLD, PRESENT};
 
     #[test]
     fn a_directory_is_restored_to_a_time_on_every_version() {
-        for kind in [OLD, PRESENT, NEXT, COMING] {
+        for kind in crate::ALL {
             let home = tempfile::tempdir().unwrap();
             let moment = leave_a_store(kind, home.path());
             std::fs::write(home.path().join("script"), SCRIPT).unwrap();

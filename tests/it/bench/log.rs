@@ -5,7 +5,7 @@ use super::footprint::peaks;
 use super::{COLUMNS, READING, RECORDING, alone, median, row, tell};
 use crate::backups::{cluster, put};
 use crate::sim::{Bucket, Kind, Model, S3, given, run_script, wait_until};
-use crate::{COMING_ETCD, PRESENT};
+use crate::{NEWEST_ETCD, PRESENT};
 
 const REVISIONS: u32 = 1_000_000;
 /// The revisions that are written between two compactions, and those that the bare loop is timed with.
@@ -123,7 +123,7 @@ fn the_delay_of_the_log_is_measured() {
 
 #[test]
 fn a_large_deletion_is_timed_beside_a_bare_watcher() {
-    tell(RECORDING, &COLUMNS, &[PRESENT, COMING_ETCD].map(large_deletion).concat());
+    tell(RECORDING, &COLUMNS, &[PRESENT, NEWEST_ETCD].map(large_deletion).concat());
 }
 
 /// One unit whose service has done its first backup and drill, in /srv/backups.

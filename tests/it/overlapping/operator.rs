@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::process::Child;
 use std::time::Duration;
 
-use super::CHANNELS;
 use super::command::Command;
+use crate::UPGRADE_PATH;
 use crate::sim::{Model, given};
 
 /// The operator keeps three or four units, and removes at most one in a round.
 pub struct Operator<'a> {
     model: &'a Model,
     rng: fastrand::Rng,
-    /// The configured channel, as an index in [`CHANNELS`].
+    /// The configured channel, as an index in [`UPGRADE_PATH`].
     pub channel: usize,
     /// The number of units once all commands have taken effect.
     pub units: usize,
@@ -81,8 +81,8 @@ impl<'a> Operator<'a> {
             Command::AddUnit | Command::RemoveUnit | Command::Lose if self.round.leaving.is_some() => {}
             Command::AddUnit | Command::RemoveUnit => self.remove_unit(unit, ""),
             Command::Upgrade => {
-                self.channel = (self.channel + 1).min(CHANNELS.len() - 1);
-                self.run(&format!("config etcd channel={}", CHANNELS[self.channel]));
+                self.channel = (self.channel + 1).min(UPGRADE_PATH.len() - 1);
+                self.run(&format!("config etcd channel={}", UPGRADE_PATH[self.channel]));
             }
             Command::Refresh => self.run(&format!("refresh etcd --path '{}'", given("ETCD_CHARM").display())),
             Command::Leader => self.start(&format!("lab leader {unit}")),

@@ -50,8 +50,7 @@ struct Stage {
 }
 
 impl Stage {
-    async fn new(minor: u64) -> Stage {
-        let binaries = Binaries::of(&format!("3.{minor}"));
+    async fn new(binaries: Binaries) -> Stage {
         let home = tempfile::tempdir().unwrap();
         let pki = Pki::new();
         let wanted = |name| etcd::Settings { election_timeout_ms: 2000, ..test_server::settings(name, &pki) };
@@ -343,9 +342,9 @@ async fn until<T>(what: &str, found: impl AsyncFn() -> Option<T>) -> T {
     }
 }
 
-async fn every_revision_is_rebuilt(minor: u64) {
+async fn every_revision_is_rebuilt(binaries: Binaries) {
     let _log = tracing::subscriber::set_default(tracing_subscriber::fmt().with_test_writer().finish());
-    let stage = Stage::new(minor).await;
+    let stage = Stage::new(binaries).await;
     let s3 = stage.start_s3();
     let services = join_all((0..3).map(|unit| stage.service(unit)));
     let (source, _s3) = tokio::select! {
@@ -356,15 +355,17 @@ async fn every_revision_is_rebuilt(minor: u64) {
 }
 
 mod across_versions {
+    use etcd_charm_ports::etcd::test_server::all_binaries;
+
     use super::*;
 
     #[tokio::test]
-    async fn ten_revisions_have_the_hash_of_their_source_on_etcd_3_4() {
-        every_revision_is_rebuilt(4).await;
+    async fn ten_revisions_have_the_hash_of_their_source_on_the_oldest_etcd() {
+        every_revision_is_rebuilt(all_binaries().remove(0)).await;
     }
 
     #[tokio::test]
-    async fn ten_revisions_have_the_hash_of_their_source_on_etcd_3_7() {
-        every_revision_is_rebuilt(7).await;
+    async fn ten_revisions_have_the_hash_of_their_source_on_the_newest_etcd() {
+        every_revision_is_rebuilt(all_binaries().pop().unwrap()).await;
     }
 }

@@ -48,9 +48,15 @@ impl Binaries {
     }
 }
 
-/// All supported minor versions.
+/// The tested minor versions, oldest first.
+fn tracks() -> Vec<&'static str> {
+    let rows = include_str!("../../../../scripts/etcd/versions").lines().filter(|row| !row.starts_with('#'));
+    rows.filter_map(|row| Some(row.split_once("/stable ")?.0)).collect()
+}
+
+/// All tested minor versions, oldest first.
 pub fn all_binaries() -> Vec<Binaries> {
-    ["3.4", "3.5", "3.6", "3.7"].into_iter().map(Binaries::of).collect()
+    tracks().into_iter().map(Binaries::of).collect()
 }
 
 /// The minor versions on which this run tests.
@@ -395,4 +401,9 @@ pub async fn eventually<T, F: Future<Output = Result<T>>>(mut ask: impl FnMut() 
 fn passing(error: &Error) -> bool {
     // A server that has just started closes its first connections while it learns about the cluster.
     error.is_retryable() || matches!(error, Error::TlsRefused { .. } | Error::LearnerCannotServe)
+}
+
+#[test]
+fn the_charm_knows_the_newest_tested_version() {
+    assert_eq!(super::NEWEST_TESTED.to_string(), *tracks().last().unwrap(), "update NEWEST_TESTED");
 }

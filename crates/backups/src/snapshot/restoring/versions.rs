@@ -115,9 +115,13 @@ mod tests {
                     }
                 }
             }
-            let minor = |text: &str| text.parse::<Minor>().unwrap();
-            let expected = [("3.6", "3.4"), ("3.7", "3.4"), ("3.7", "3.5"), ("3.7", "3.6")];
-            assert_eq!(refused, expected.map(|(of, by)| (minor(of), minor(by))));
+            // Only these versions restore a snapshot of a later one.
+            let exceptions = ["3.5 on 3.4", "3.6 on 3.5"];
+            let minors = Vec::from_iter(binaries.iter().map(|it| it.version.minor_version()));
+            let pairs = minors.iter().flat_map(|of| minors.iter().map(|by| (*of, *by)));
+            let expected =
+                pairs.filter(|(of, by)| of > by && !exceptions.contains(&&*format!("{of} on {by}")));
+            assert_eq!(refused, Vec::from_iter(expected));
         }
 
         /// An upgrade waits for this. From 3.6 on the snapshot's database may be the only place that says so.
