@@ -122,13 +122,8 @@ doc: export RUSTDOCFLAGS := -D warnings -A rustdoc::private_intra_doc_links
 doc: needs-doc ## build the API documentation: target/doc/etcd_charm/index.html
 	@cargo doc --locked --quiet --no-deps --workspace --document-private-items
 
-# `make test` leaves these to `make test-rest`. Each is a part of a test's name.
-SLOW_UNIT_TESTS := rig::years:: rig::properties:: an_intact_copy_passes a_survivor_keeps_everything \
-	a_rebuilt_database_has_the_keys etcd_starts_with_every_certificate a_full_cluster_takes_writes_again \
-	stored_hashes_save_the_scan
-
 test: needs-test ## run the unit tests, the tests against one real etcd version, and the core end-to-end tests
-	@scripts/test-short $(SLOW_UNIT_TESTS)
+	@scripts/test-short
 
 test-all: machines needs-test-all ## run all tests except the long ones: make test, then make test-rest
 	@TEST_ALL_OR_FAIL=1 $(MAKE) test
@@ -141,7 +136,7 @@ test-rest: machines needs-test-rest sim ## run the part of make test-all that ma
 	@scripts/as-root $(JUJU_SIM) image >&2 | $(BESIDE) charm lint doc PLATFORM=$(ARCHITECTURE)
 	@scripts/as-root $(JUJU_SIM) image
 	@scripts/lint-python
-	@ETCD_TRACKS=3.5 cargo test --locked --quiet --workspace --lib --features against-etcd -- decide::rig:: simulation:: $(SLOW_UNIT_TESTS)
+	@ETCD_TRACKS=3.5 cargo test --locked --quiet --workspace --lib --features against-etcd -- decide::rig:: simulation:: ::slow::
 	@ETCD_TRACKS='$(filter-out 3.5,$(TESTED_TRACKS))' scripts/test
 	@JUJU= IMITATE=4.0 scripts/integration -q
 

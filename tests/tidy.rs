@@ -9,9 +9,6 @@
     reason = "a helper that panics has failed its test"
 )]
 
-#[path = "tidy/targets.rs"]
-mod targets;
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -243,38 +243,6 @@ async fn fill(servers: &[Server], key: impl Fn(u32) -> String) {
 }
 
 #[test]
-fn a_full_cluster_takes_writes_again_after_maintenance() {
-    let pki = Pki::new();
-    on_every_version(async |binaries| {
-        let small = |settings| Settings { quota_backend_bytes: 4_000_000, ..settings };
-        let mut servers = trio(&binaries, &pki, small).await;
-        let cluster = cluster(&servers, &pki);
-        fill(&servers, |_| "key".to_owned()).await;
-        let home = tempfile::tempdir().unwrap();
-        snapshot::save(&cluster.client, home.path(), 0, &Progress::default()).await.unwrap();
-        let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
-        assert_eq!(report.failure, None, "{:?}", report.results);
-        assert!(report.results["disarmed"].contains("NOSPACE on member "), "{:?}", report.results);
-        assert_eq!(servers[0].client.alarms().await.unwrap(), []);
-        servers[0].client.put(b"key", &[7; 50_000]).await.unwrap();
-        // With nothing to fix, the action simply runs again.
-        let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
-        assert_eq!((report.failure, report.results["disarmed"].as_str()), (None, "none"));
-
-        // With a member down, only a full database is maintained.
-        servers[2].kill().await;
-        eventually(|| servers[0].client.put(b"key", b"after the election")).await.unwrap();
-        let refusal = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap_err();
-        assert!(refusal.to_string().contains("etcd/2 unreachable"), "{refusal}");
-        fill(&servers, |_| "key".to_owned()).await;
-        let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
-        assert_eq!(report.failure, None, "{:?}", report.results);
-        assert!(report.results["skipped"].starts_with("etcd/2 unreachable"), "{:?}", report.results);
-        servers[0].client.put(b"key", &[7; 50_000]).await.unwrap();
-    });
-}
-
-#[test]
 fn maintenance_reports_a_database_full_of_live_keys() {
     let pki = Pki::new();
     on_every_version(async |binaries| {
@@ -358,4 +326,41 @@ fn contain(database: &Path, index: u64) {
         file[at..at + 8].copy_from_slice(&index.to_be_bytes());
     }
     std::fs::write(database, file).unwrap();
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_full_cluster_takes_writes_again_after_maintenance() {
+        let pki = Pki::new();
+        on_every_version(async |binaries| {
+            let small = |settings| Settings { quota_backend_bytes: 4_000_000, ..settings };
+            let mut servers = trio(&binaries, &pki, small).await;
+            let cluster = cluster(&servers, &pki);
+            fill(&servers, |_| "key".to_owned()).await;
+            let home = tempfile::tempdir().unwrap();
+            snapshot::save(&cluster.client, home.path(), 0, &Progress::default()).await.unwrap();
+            let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
+            assert_eq!(report.failure, None, "{:?}", report.results);
+            assert!(report.results["disarmed"].contains("NOSPACE on member "), "{:?}", report.results);
+            assert_eq!(servers[0].client.alarms().await.unwrap(), []);
+            servers[0].client.put(b"key", &[7; 50_000]).await.unwrap();
+            // With nothing to fix, the action simply runs again.
+            let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
+            assert_eq!((report.failure, report.results["disarmed"].as_str()), (None, "none"));
+
+            // With a member down, only a full database is maintained.
+            servers[2].kill().await;
+            eventually(|| servers[0].client.put(b"key", b"after the election")).await.unwrap();
+            let refusal =
+                maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap_err();
+            assert!(refusal.to_string().contains("etcd/2 unreachable"), "{refusal}");
+            fill(&servers, |_| "key".to_owned()).await;
+            let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
+            assert_eq!(report.failure, None, "{:?}", report.results);
+            assert!(report.results["skipped"].starts_with("etcd/2 unreachable"), "{:?}", report.results);
+            servers[0].client.put(b"key", &[7; 50_000]).await.unwrap();
+        });
+    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::sim::{Kind, Model, RESTART_MS, Writer, wait_until};
 use crate::{PRESENT, on_kinds};
 
-on_kinds!(another_authority_takes_over_under_load: OLD; ALL_WITHOUT_JUJU_4);
+on_kinds!(another_authority_takes_over_under_load: OLD; ALL_WITHOUT_JUJU_4; full: NEXT);
 
 /// Enough for a consumer that reads its files whenever they change, and short enough for a hook to wait for it.
 pub const SHORT_DELAY: &str = "ca_change_delay=10s";

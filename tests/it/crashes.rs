@@ -158,4 +158,11 @@ mod long {
         }
         model.note_keys(500);
     }
+
+    /// `make test-versions` kills hooks at only some calls, so `make faults` repeats the other versions.
+    mod killed_at_every_call_while_a_cluster_forms_and_grows {
+        use crate::crashes::killed_at_every_call_while_a_cluster_forms_and_grows as scenario;
+
+        crate::versions::tests_on!(ALL except NEWEST);
+    }
 }

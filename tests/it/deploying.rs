@@ -5,7 +5,7 @@ use crate::sim::{Kind, Model};
 use crate::{actions, certificates, echoes, on_kinds, patches};
 
 on_kinds!(one_unit_is_related_to_the_authority_before_it_is_up: PRESENT; ALL);
-on_kinds!(three_units_form_a_cluster_without_update_status: NEWEST; ALL);
+on_kinds!(three_units_form_a_cluster_without_update_status: NEWEST; ALL; full: OLD, NEWEST);
 
 /// The unit then also gets the wrong input that needs no second unit.
 fn one_unit_is_related_to_the_authority_before_it_is_up(kind: Kind) {

@@ -5,7 +5,7 @@ use crate::sim::{Active, Blocked, Kind, Model, Writer, wait_until};
 use crate::walking::assert_on;
 use crate::{NEXT, PRESENT, on_kinds};
 
-on_kinds!(a_dead_machine_is_healed_by_the_leader: NEWEST; ALL);
+on_kinds!(a_dead_machine_is_healed_by_the_leader: NEWEST; ALL; full: PRESENT);
 
 /// A vanished machine costs an election, but no key.
 pub const GAP_MS: u64 = 8000;
@@ -195,5 +195,12 @@ mod long {
         model.settle(3);
         a_closed_port_is_named_and_its_member_is_not_given_up(&model);
         model.assert_no_hook_failed();
+    }
+
+    mod full {
+        #[test]
+        fn one_machine_is_rebooted_and_one_loses_its_power() {
+            super::one_machine_is_rebooted_and_one_loses_its_power();
+        }
     }
 }

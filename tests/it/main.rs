@@ -1,8 +1,6 @@
 //! Whole models: the packed charm with real etcd and real TLS, on the local Juju.
 //!
-//! A test's module says which target runs it (`.config/nextest.toml`): `long` is for `make faults`, `other_versions`
-//! for `make test-versions`, `full` for `make test-full`, `bench` for `make bench`, `main_job` for `make test`, and all
-//! others are for `make test-all`. The comparisons in `machine_calls` are for `make test-full` too.
+//! The name of a test's module selects the target that runs it: see "Choose the target" in `docs/internals/testing.md`.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -233,7 +233,7 @@ mod long {
         model.assert_no_hook_failed();
     }
 
-    on_kinds!(the_package_becomes_the_snap: OLD; PRESENT);
+    on_kinds!(the_package_becomes_the_snap: OLD; PRESENT; full: PRESENT);
 
     /// As `apt install etcd` does it, for somebody who wants etcdctl. After a boot the package's empty server may have
     /// the ports.

@@ -242,3 +242,10 @@ fn told(model: &Model, key: &str) -> Option<String> {
     let value = model.shell("etcd/0", &format!("snap get system {key} 2>/dev/null || true"));
     Some(value.trim().to_owned()).filter(|value| !value.is_empty())
 }
+
+mod full {
+    #[test]
+    fn both_ports_move_under_load() {
+        super::both_ports_move_under_load();
+    }
+}

@@ -229,7 +229,7 @@ mod long {
         written.verify();
     }
 
-    on_kinds!(a_lost_quorum_is_rebuilt_from_a_survivor: NEXT; ALL_WITHOUT_JUJU_4);
+    on_kinds!(a_lost_quorum_is_rebuilt_from_a_survivor: NEXT; ALL_WITHOUT_JUJU_4; full: NEXT);
 
     /// The recovered unit goes down, and both units that were considered lost return: they would have their own
     /// quorum.

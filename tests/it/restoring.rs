@@ -3,7 +3,7 @@
 use crate::sim::{Kind, Model, Writer};
 use crate::{PRESENT, on_kinds};
 
-on_kinds!(a_restore_takes_the_whole_cluster_along: OLD; ALL_WITHOUT_JUJU_4);
+on_kinds!(a_restore_takes_the_whole_cluster_along: OLD; ALL_WITHOUT_JUJU_4; full: NEXT);
 
 const UNPACKED: &str = "test -e /var/snap/etcd/current/restore.new/snapshot.db";
 /// The two phases of the journal.

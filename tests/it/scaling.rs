@@ -67,5 +67,5 @@ fn raft_leader_and_others(model: &Model) -> (String, Vec<String>) {
 mod long {
     use super::*;
 
-    on_kinds!(a_cluster_scales_between_one_three_and_five_units: NEXT; ALL);
+    on_kinds!(a_cluster_scales_between_one_three_and_five_units: NEXT; ALL; full: PRESENT);
 }

@@ -300,3 +300,10 @@ mod long {
         model.assert_no_hook_failed();
     }
 }
+
+mod full {
+    #[test]
+    fn the_attached_snap_replaces_the_installed_one() {
+        super::the_attached_snap_replaces_the_installed_one();
+    }
+}

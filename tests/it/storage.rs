@@ -7,7 +7,7 @@ use crate::incidents::assert_as_documented;
 use crate::sim::{Blocked, Kind, Model, Writer, wait_until};
 use crate::{PRESENT, on_kinds};
 
-on_kinds!(data_lives_and_moves_with_its_storage: NEXT; ALL_WITHOUT_JUJU_4);
+on_kinds!(data_lives_and_moves_with_its_storage: NEXT; ALL_WITHOUT_JUJU_4; full: OLD);
 
 const HEALTHY: &str = "active Healthy with 1 known peer";
 const ON_STORAGE: &str = "data-dir: /media/etcd/data";

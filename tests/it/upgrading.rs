@@ -279,3 +279,10 @@ install /run/snap /usr/local/sbin/snap"#;
         model.assert_no_hook_failed();
     }
 }
+
+mod full {
+    #[test]
+    fn a_cluster_upgrades_under_load_after_a_version_that_does_not_start() {
+        super::a_cluster_upgrades_under_load_after_a_version_that_does_not_start();
+    }
+}

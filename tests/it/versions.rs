@@ -17,9 +17,9 @@ include!(concat!(env!("OUT_DIR"), "/versions.rs"));
 
 /// Creates the tests of a scenario, which is a function of a [`Kind`](crate::sim::Kind). With
 /// `on_kinds!(scenario: OLD; ALL)`, the test on `OLD` belongs to the target of the surrounding module, and the others
-/// are in a module `other_versions`.
+/// are in a module `other_versions`. A final `; full: NEXT` adds tests in a module `full`.
 macro_rules! on_kinds {
-    ($scenario:ident: $usual:ident; $($other:ident),+) => {
+    ($scenario:ident: $usual:ident; $($other:ident),+ $(; full: $($full:ident),+)?) => {
         mod $scenario {
             use super::$scenario as scenario;
 
@@ -30,6 +30,12 @@ macro_rules! on_kinds {
 
                 $($crate::versions::tests_on!($other except $usual);)+
             }
+
+            $(mod full {
+                use super::scenario;
+
+                $($crate::versions::tests_on!($full);)+
+            })?
         }
     };
 }

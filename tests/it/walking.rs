@@ -153,6 +153,18 @@ mod long {
         assert_probed(model);
         assert_eq!(model.member_ids(victim), ids);
     }
+
+    mod full {
+        #[test]
+        fn three_units_of_the_python_charm_go_from_3_4_to_the_newest_etcd() {
+            super::three_units_of_the_python_charm_go_from_3_4_to_the_newest_etcd();
+        }
+
+        #[test]
+        fn machines_die_on_the_way_from_3_4_to_the_newest_etcd() {
+            super::machines_die_on_the_way_from_3_4_to_the_newest_etcd();
+        }
+    }
 }
 
 /// The charm cannot migrate clients' keys in the old store: it reports them, and nothing is lost meanwhile.

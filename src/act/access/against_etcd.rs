@@ -56,30 +56,35 @@ fn only_what_etcd_reads_as_one_client_is_accepted() {
     assert!(judged(&first).is_err());
 }
 
-/// Each byte of the usual certificates is changed in several ways. The signature does not count in a trust file.
-#[tokio::test]
-async fn etcd_starts_with_every_certificate_that_is_accepted() {
-    let rich = format!("-newkey ed25519 -days 20000 -addext {}", EXTENSIONS.join(" -addext "));
-    let keys = [P_256, &P_256.replace("256", "384"), &P_256.replace("256", "521"), "-newkey rsa:2048", &rich];
-    let (pki, mut trusted, mut random) = (Pki::new(), String::new(), fastrand::Rng::with_seed(1));
-    for usual in keys.map(made) {
-        trusted += &judged(&usual).unwrap();
-        for (at, byte) in usual.iter().enumerate() {
-            let flips = (0..8).map(|bit| byte ^ 1 << bit);
-            for other in flips.chain([0, 0xff, b'.', b'%', b':', random.u8(..)]) {
-                let mut changed = usual.clone();
-                changed[at] = other;
-                trusted.extend(judged(&changed));
+mod slow {
+    use super::*;
+
+    /// Each byte of the usual certificates is changed in several ways. The signature does not count in a trust file.
+    #[tokio::test]
+    async fn etcd_starts_with_every_certificate_that_is_accepted() {
+        let rich = format!("-newkey ed25519 -days 20000 -addext {}", EXTENSIONS.join(" -addext "));
+        let keys =
+            [P_256, &P_256.replace("256", "384"), &P_256.replace("256", "521"), "-newkey rsa:2048", &rich];
+        let (pki, mut trusted, mut random) = (Pki::new(), String::new(), fastrand::Rng::with_seed(1));
+        for usual in keys.map(made) {
+            trusted += &judged(&usual).unwrap();
+            for (at, byte) in usual.iter().enumerate() {
+                let flips = (0..8).map(|bit| byte ^ 1 << bit);
+                for other in flips.chain([0, 0xff, b'.', b'%', b':', random.u8(..)]) {
+                    let mut changed = usual.clone();
+                    changed[at] = other;
+                    trusted.extend(judged(&changed));
+                }
             }
         }
-    }
-    assert!(trusted.matches("BEGIN").count() > 5000);
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, [&pki.credentials.ca_pem, trusted.as_bytes()].concat()).unwrap();
-    for binaries in binaries() {
-        let mut settings = settings("first", &pki);
-        // Both ports read their file alike. A handshake names all that a port trusts, and has no room for so many.
-        (settings.peer_tls.ca, settings.election_timeout_ms) = (file.path().display().to_string(), 1000);
-        Server::start(&binaries, settings, &pki).serving().await;
+        assert!(trusted.matches("BEGIN").count() > 5000);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, [&pki.credentials.ca_pem, trusted.as_bytes()].concat()).unwrap();
+        for binaries in binaries() {
+            let mut settings = settings("first", &pki);
+            // Both ports read their file alike. A handshake names all that a port trusts, and has no room for so many.
+            (settings.peer_tls.ca, settings.election_timeout_ms) = (file.path().display().to_string(), 1000);
+            Server::start(&binaries, settings, &pki).serving().await;
+        }
     }
 }

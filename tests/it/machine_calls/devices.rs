@@ -4,9 +4,13 @@
 use super::machines::Machines;
 use super::table::{Call, Group, Reads, State, Table};
 
-#[test]
-fn devices_are_the_same_on_light_and_on_booted_machines() {
-    Machines::new(crate::sim::given("JUJU_SIM_SNAPS")).compare(&TABLE);
+mod full {
+    use super::*;
+
+    #[test]
+    fn devices_are_the_same_on_light_and_on_booted_machines() {
+        Machines::new(crate::sim::given("JUJU_SIM_SNAPS")).compare(&TABLE);
+    }
 }
 
 pub const TABLE: Table =

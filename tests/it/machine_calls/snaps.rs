@@ -6,22 +6,26 @@ use std::process::Command;
 use super::machines::Machines;
 use super::table::{Call, Group, Reads, State, Table};
 
-#[test]
-fn snaps_are_the_same_on_light_and_on_booted_machines() {
-    let store = tempfile::tempdir().unwrap();
-    for (channel, version, number) in
-        [("1.0/stable", "1.0.4", 11), ("1.1/stable", "1.1.2", 12), ("1.1/edge", "1.2", 13)]
-    {
-        release(store.path(), channel, version, number);
+mod full {
+    use super::*;
+
+    #[test]
+    fn snaps_are_the_same_on_light_and_on_booted_machines() {
+        let store = tempfile::tempdir().unwrap();
+        for (channel, version, number) in
+            [("1.0/stable", "1.0.4", 11), ("1.1/stable", "1.1.2", 12), ("1.1/edge", "1.2", 13)]
+        {
+            release(store.path(), channel, version, number);
+        }
+        let machines = Machines::new(store.path().to_owned());
+        // An old snapd supports fewer options, so both machines get the same version.
+        let [_, version] = machines.on_both("snap version | sed -n 's/^snapd  *//p'");
+        machines.on_both(&format!(
+            "[ -S /run/snapd.socket ] || printf '%s' '{}' > /var/lib/snapd/version",
+            version.trim()
+        ));
+        machines.compare(&TABLE);
     }
-    let machines = Machines::new(store.path().to_owned());
-    // An old snapd supports fewer options, so both machines get the same version.
-    let [_, version] = machines.on_both("snap version | sed -n 's/^snapd  *//p'");
-    machines.on_both(&format!(
-        "[ -S /run/snapd.socket ] || printf '%s' '{}' > /var/lib/snapd/version",
-        version.trim()
-    ));
-    machines.compare(&TABLE);
 }
 
 /// Publishes a release of the snap `probe` in a store. Like etcd's, its service exits at once if it has no

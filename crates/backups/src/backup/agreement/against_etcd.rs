@@ -60,41 +60,49 @@ async fn change_value(server: &Server) {
     }
 }
 
-#[test]
-fn stored_hashes_save_the_scan_but_neither_hide_nor_invent_a_divergence() {
-    let pki = Pki::new();
-    on_every_version(async |binaries| {
-        let mut servers = vec![Server::start(&binaries, settings("etcd0", &pki), &pki).serving().await];
-        for name in ["etcd1", "etcd2"] {
-            servers.push(join(&binaries, &pki, &servers, settings(name, &pki), true).await);
-        }
-        let client = servers[0].client.clone();
-        client.put(b"key", VALUE).await.unwrap();
-        // etcd may work on a private copy of a keyspace that is smaller than a page.
-        client.put(b"padding", &[0; 8192]).await.unwrap();
-        let scans_in_check = async |servers: &[Server], compaction| {
-            let before = count(servers, SCANS).await;
-            ensure_same_data(&client, compaction).await.unwrap();
-            count(servers, SCANS).await - before
-        };
+mod slow {
+    use super::*;
 
-        let compaction = compact(&servers).await;
-        let stores_hashes = binaries.version.minor > 4;
-        assert_eq!(scans_in_check(&servers, compaction).await == 0, stores_hashes);
+    #[test]
+    fn stored_hashes_save_the_scan_but_neither_hide_nor_invent_a_divergence() {
+        let pki = Pki::new();
+        on_every_version(async |binaries| {
+            let mut servers = vec![Server::start(&binaries, settings("etcd0", &pki), &pki).serving().await];
+            for name in ["etcd1", "etcd2"] {
+                servers.push(join(&binaries, &pki, &servers, settings(name, &pki), true).await);
+            }
+            let client = servers[0].client.clone();
+            client.put(b"key", VALUE).await.unwrap();
+            // etcd may work on a private copy of a keyspace that is smaller than a page.
+            client.put(b"padding", &[0; 8192]).await.unwrap();
+            let scans_in_check = async |servers: &[Server], compaction| {
+                let before = count(servers, SCANS).await;
+                ensure_same_data(&client, compaction).await.unwrap();
+                count(servers, SCANS).await - before
+            };
 
-        servers[1].restart(&binaries).await;
-        eventually(|| servers[1].client.confirm_quorum()).await.unwrap();
-        assert_ne!(scans_in_check(&servers, compaction).await, 0, "a restarted member has no stored hash");
-        assert!(!client.has_key(RECORD_KEY).await.unwrap());
+            let compaction = compact(&servers).await;
+            let stores_hashes = binaries.version.minor > 4;
+            assert_eq!(scans_in_check(&servers, compaction).await == 0, stores_hashes);
 
-        let before_damage = compact(&servers).await;
-        change_value(&servers[2]).await;
-        let after_damage = compact(&servers).await;
-        assert_eq!(servers[2].client.get(b"key").await.unwrap().unwrap(), CHANGED_VALUE);
-        let refusal = ensure_same_data(&servers[2].client, after_damage).await.unwrap_err();
-        assert!(refusal.is::<OddMember>(), "{refusal:#}");
+            servers[1].restart(&binaries).await;
+            eventually(|| servers[1].client.confirm_quorum()).await.unwrap();
+            assert_ne!(
+                scans_in_check(&servers, compaction).await,
+                0,
+                "a restarted member has no stored hash"
+            );
+            assert!(!client.has_key(RECORD_KEY).await.unwrap());
 
-        assert_ne!(scans_in_check(&servers, before_damage).await, 0, "only a scan may clear a finding");
-        assert!(client.has_key(RECORD_KEY).await.unwrap());
-    });
+            let before_damage = compact(&servers).await;
+            change_value(&servers[2]).await;
+            let after_damage = compact(&servers).await;
+            assert_eq!(servers[2].client.get(b"key").await.unwrap().unwrap(), CHANGED_VALUE);
+            let refusal = ensure_same_data(&servers[2].client, after_damage).await.unwrap_err();
+            assert!(refusal.is::<OddMember>(), "{refusal:#}");
+
+            assert_ne!(scans_in_check(&servers, before_damage).await, 0, "only a scan may clear a finding");
+            assert!(client.has_key(RECORD_KEY).await.unwrap());
+        });
+    }
 }

@@ -211,25 +211,6 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig {
-        // Each case runs the command dozens of times.
-        cases: ProptestConfig::default().cases.div_ceil(4),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    })]
-
-    #[test]
-    fn an_intact_copy_passes_and_one_with_a_missing_or_damaged_object_fails(
-        events in prop::collection::vec(event(), 0..16),
-        pruning in prop::sample::select(vec![Pruning::None, Pruning::Done, Pruning::OnlyInTheOriginal]),
-        seed in any::<u64>().no_shrink(),
-    ) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(check_every_object(&events, pruning, seed));
-    }
-}
-
 #[tokio::test]
 async fn an_expiry_marker_after_a_takeover_does_not_hide_a_later_gap() {
     let events = [Event::Takeover, Event::Backup, Event::Write(1), Event::Write(1), Event::Restore];
@@ -257,4 +238,27 @@ fn only_the_newest_backup_may_lack_its_manifest_and_only_for_an_hour() {
         completeness::doubts(&store, Timestamp::from_secs(now_s)).len()
     };
     assert_eq!([doubts(1, 60), doubts(1, 4000), doubts(0, 60)], [0, 1, 1]);
+}
+
+mod slow {
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig {
+            // Each case runs the command dozens of times.
+            cases: ProptestConfig::default().cases.div_ceil(4),
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        })]
+
+        #[test]
+        fn an_intact_copy_passes_and_one_with_a_missing_or_damaged_object_fails(
+            events in prop::collection::vec(event(), 0..16),
+            pruning in prop::sample::select(vec![Pruning::None, Pruning::Done, Pruning::OnlyInTheOriginal]),
+            seed in any::<u64>().no_shrink(),
+        ) {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            runtime.block_on(check_every_object(&events, pruning, seed));
+        }
+    }
 }

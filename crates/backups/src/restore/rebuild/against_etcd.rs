@@ -147,39 +147,44 @@ async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], want
     }
 }
 
-#[test]
-fn a_rebuilt_database_has_the_keys_and_the_hash_of_its_source() {
-    let seed = any::<u64>().new_tree(&mut TestRunner::default()).unwrap().current();
-    on_every_version(async |first| {
-        let pki = Pki::new();
-        let home = tempfile::tempdir().unwrap();
-        let random = fastrand::Rng::with_seed(seed + u64::from(first.version.minor));
-        let minor = first.version.minor;
-        let mut source = Source { server: Server::alone(&first, &pki).await, random, log: Vec::new() };
-        source.write(100, false).await;
-        if minor % 2 == 0 {
-            source.compact(10).await;
-            let name =
-                etcd_charm_ports::tls::Certificate::leaf(str::from_utf8(&pki.credentials.cert_pem).unwrap());
-            source.client().make_root(&name.unwrap().common_name.unwrap()).await.unwrap();
-            source.client().make_root("root").await.unwrap();
-            source.client().change_users(&[vec![UserChange::Enable]]).await.unwrap();
-        }
-        let mut base = std::fs::File::create(home.path().join("base")).unwrap();
-        source.client().open_snapshot().await.unwrap().save(&mut base, drop).await.unwrap();
+mod slow {
+    use super::*;
 
-        source.write(60, true).await;
-        assert_rebuilt(&first, home.path(), &source.log, &state(&source.client()).await).await;
-        source.compact(0).await;
-        assert_rebuilt(&first, home.path(), &source.log, &state(&source.client()).await).await;
+    #[test]
+    fn a_rebuilt_database_has_the_keys_and_the_hash_of_its_source() {
+        let seed = any::<u64>().new_tree(&mut TestRunner::default()).unwrap().current();
+        on_every_version(async |first| {
+            let pki = Pki::new();
+            let home = tempfile::tempdir().unwrap();
+            let random = fastrand::Rng::with_seed(seed + u64::from(first.version.minor));
+            let minor = first.version.minor;
+            let mut source = Source { server: Server::alone(&first, &pki).await, random, log: Vec::new() };
+            source.write(100, false).await;
+            if minor % 2 == 0 {
+                source.compact(10).await;
+                let name = etcd_charm_ports::tls::Certificate::leaf(
+                    str::from_utf8(&pki.credentials.cert_pem).unwrap(),
+                );
+                source.client().make_root(&name.unwrap().common_name.unwrap()).await.unwrap();
+                source.client().make_root("root").await.unwrap();
+                source.client().change_users(&[vec![UserChange::Enable]]).await.unwrap();
+            }
+            let mut base = std::fs::File::create(home.path().join("base")).unwrap();
+            source.client().open_snapshot().await.unwrap().save(&mut base, drop).await.unwrap();
 
-        // The distribution's 3.5 is too old for an upgrade to 3.6.
-        let last = if minor % 2 == 0 { Binaries::of(&format!("3.{}", minor + 1)) } else { first };
-        source.server.restart(&last).await;
-        eventually(|| source.server.client.confirm_quorum()).await.unwrap();
-        source.write(60, true).await;
-        source.compact(0).await;
-        source.write(60, false).await;
-        assert_rebuilt(&last, home.path(), &source.log, &state(&source.client()).await).await;
-    });
+            source.write(60, true).await;
+            assert_rebuilt(&first, home.path(), &source.log, &state(&source.client()).await).await;
+            source.compact(0).await;
+            assert_rebuilt(&first, home.path(), &source.log, &state(&source.client()).await).await;
+
+            // The distribution's 3.5 is too old for an upgrade to 3.6.
+            let last = if minor % 2 == 0 { Binaries::of(&format!("3.{}", minor + 1)) } else { first };
+            source.server.restart(&last).await;
+            eventually(|| source.server.client.confirm_quorum()).await.unwrap();
+            source.write(60, true).await;
+            source.compact(0).await;
+            source.write(60, false).await;
+            assert_rebuilt(&last, home.path(), &source.log, &state(&source.client()).await).await;
+        });
+    }
 }

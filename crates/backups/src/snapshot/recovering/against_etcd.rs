@@ -70,44 +70,6 @@ async fn killed_everywhere(binaries: &Binaries, data: &Path, settings: &Settings
     start_alone(binaries, data, settings, pki).await;
 }
 
-/// The survivor has no raft snapshot, so its log alone would give a new member the old revisions.
-#[test]
-fn a_survivor_keeps_everything_at_a_raised_revision_wherever_it_is_killed() {
-    on_every_version(async |binaries| {
-        let pki = Pki::new();
-        let home = tempfile::tempdir().unwrap();
-        let [mut survivor, mut lost] = pair(&binaries, &pki, 10_000).await;
-        if binaries.has_v2() {
-            survivor.v2(&binaries, &["set", "/old", "key"]).await;
-        }
-        let lease = last_writes(&lost.client).await;
-        survivor.kill().await;
-        lost.kill().await;
-        let wanted = Settings { election_timeout_ms: 1000, ..survivor.settings.clone() };
-        for name in ["plain", "killed"] {
-            let data = home.path().join(name);
-            directory::copy(&wanted.data_dir, home.path().join("partial"), &data).unwrap();
-            if name == "killed" {
-                killed_everywhere(&binaries, &data, &wanted, &pki).await;
-            }
-            recover(&binaries, &data, RAISED).await;
-            start_alone(&binaries, &data, &wanted, &pki).await;
-            keep_log(&data);
-            let server = Server::start_on(&data, &binaries, wanted.clone(), &pki).serving().await;
-            if binaries.has_v2() {
-                assert_eq!(server.v2(&binaries, &["get", "/old"]).await, "key\n");
-            }
-            let [mut first, mut joined] = server.assert_raised(RAISED, &binaries, &pki).await;
-            assert_eq!(joined.client.get(b"last").await.unwrap().as_deref(), Some(&b"write"[..]));
-            assert!(joined.client.get(b"leased").await.unwrap().is_some());
-            joined.client.raw().await.lease_revoke(lease).await.unwrap();
-            assert_eq!(first.client.get(b"leased").await.unwrap(), None, "it still had its lease");
-            first.kill().await;
-            joined.kill().await;
-        }
-    });
-}
-
 #[test]
 fn neither_a_learner_nor_alarms_nor_users_prevent_a_recovery() {
     on_every_version(async |binaries| {
@@ -137,4 +99,46 @@ fn neither_a_learner_nor_alarms_nor_users_prevent_a_recovery() {
         let listed: Vec<_> = members.iter().map(|member| (&*member.name, &*member.client_urls[0])).collect();
         assert_eq!(listed, [("etcd0", &*survivor.client_url)], "{}", binaries.version);
     });
+}
+
+mod slow {
+    use super::*;
+
+    /// The survivor has no raft snapshot, so its log alone would give a new member the old revisions.
+    #[test]
+    fn a_survivor_keeps_everything_at_a_raised_revision_wherever_it_is_killed() {
+        on_every_version(async |binaries| {
+            let pki = Pki::new();
+            let home = tempfile::tempdir().unwrap();
+            let [mut survivor, mut lost] = pair(&binaries, &pki, 10_000).await;
+            if binaries.has_v2() {
+                survivor.v2(&binaries, &["set", "/old", "key"]).await;
+            }
+            let lease = last_writes(&lost.client).await;
+            survivor.kill().await;
+            lost.kill().await;
+            let wanted = Settings { election_timeout_ms: 1000, ..survivor.settings.clone() };
+            for name in ["plain", "killed"] {
+                let data = home.path().join(name);
+                directory::copy(&wanted.data_dir, home.path().join("partial"), &data).unwrap();
+                if name == "killed" {
+                    killed_everywhere(&binaries, &data, &wanted, &pki).await;
+                }
+                recover(&binaries, &data, RAISED).await;
+                start_alone(&binaries, &data, &wanted, &pki).await;
+                keep_log(&data);
+                let server = Server::start_on(&data, &binaries, wanted.clone(), &pki).serving().await;
+                if binaries.has_v2() {
+                    assert_eq!(server.v2(&binaries, &["get", "/old"]).await, "key\n");
+                }
+                let [mut first, mut joined] = server.assert_raised(RAISED, &binaries, &pki).await;
+                assert_eq!(joined.client.get(b"last").await.unwrap().as_deref(), Some(&b"write"[..]));
+                assert!(joined.client.get(b"leased").await.unwrap().is_some());
+                joined.client.raw().await.lease_revoke(lease).await.unwrap();
+                assert_eq!(first.client.get(b"leased").await.unwrap(), None, "it still had its lease");
+                first.kill().await;
+                joined.kill().await;
+            }
+        });
+    }
 }

@@ -78,30 +78,36 @@ fn damaged_copy(data: &Path, target: &str, fault: Fault) -> tempfile::TempDir {
     copy
 }
 
-#[tokio::test]
-async fn damage_that_makes_etcd_exit_is_recognized() {
-    let pki = Pki::new();
-    let mut missed = Vec::new();
-    for binaries in all_binaries() {
-        let settings = Settings { election_timeout_ms: 500, ..settings("first", &pki) };
-        let data = tempfile::tempdir().unwrap();
-        write_data(data.path(), &binaries, settings.clone(), &pki).await;
-        assert_eq!(damage_in_wal(&data.path().join("member/wal")), None);
-        let mut exits = 0;
-        for target in [WAL, DATABASE] {
-            for fault in Fault::all() {
-                let copy = damaged_copy(data.path(), target, fault);
-                let server = Server::start_on(copy.path(), &binaries, settings.clone(), &pki);
-                let Some(log) = server.log_of_failed_start(Duration::from_secs(5)).await else { continue };
-                let log = crate::etcd::without_values(&log);
-                exits += 1;
-                if damage(&log).or_else(|| damage_in_wal(&copy.path().join("member/wal"))).is_none() {
-                    let cause = crate::etcd::telling(&log).unwrap_or(log);
-                    missed.push(format!("{}, {target}, {fault:?}: {cause}", binaries.version));
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn damage_that_makes_etcd_exit_is_recognized() {
+        let pki = Pki::new();
+        let mut missed = Vec::new();
+        for binaries in all_binaries() {
+            let settings = Settings { election_timeout_ms: 500, ..settings("first", &pki) };
+            let data = tempfile::tempdir().unwrap();
+            write_data(data.path(), &binaries, settings.clone(), &pki).await;
+            assert_eq!(damage_in_wal(&data.path().join("member/wal")), None);
+            let mut exits = 0;
+            for target in [WAL, DATABASE] {
+                for fault in Fault::all() {
+                    let copy = damaged_copy(data.path(), target, fault);
+                    let server = Server::start_on(copy.path(), &binaries, settings.clone(), &pki);
+                    let Some(log) = server.log_of_failed_start(Duration::from_secs(5)).await else {
+                        continue;
+                    };
+                    let log = crate::etcd::without_values(&log);
+                    exits += 1;
+                    if damage(&log).or_else(|| damage_in_wal(&copy.path().join("member/wal"))).is_none() {
+                        let cause = crate::etcd::telling(&log).unwrap_or(log);
+                        missed.push(format!("{}, {target}, {fault:?}: {cause}", binaries.version));
+                    }
                 }
             }
+            assert!(exits >= 20, "{} exited only {exits} times", binaries.version);
         }
-        assert!(exits >= 20, "{} exited only {exits} times", binaries.version);
+        assert!(missed.is_empty(), "{}", missed.join("\n"));
     }
-    assert!(missed.is_empty(), "{}", missed.join("\n"));
 }

@@ -87,92 +87,96 @@ fn keeps_quorum(w: &World, removed: MemberId) -> bool {
     !rest.is_empty() && alive * 2 > rest.len()
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1000))]
+mod slow {
+    use super::*;
 
-    #[test]
-    fn the_same_world_always_gives_the_same_answer(w in worlds()) {
-        prop_assert_eq!(next(&w), next(&w));
-        prop_assert_eq!(publication(&w, "t"), publication(&w, "t"));
-    }
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(1000))]
 
-    #[test]
-    fn no_removal_ever_costs_quorum(w in worlds()) {
-        let removal = match next(&w) {
-            Next::Do(Step::RemoveMember { member, reason }) => Some((member, reason)),
-            Next::Do(Step::GiveWay(member)) => Some((member, Removal::GivesWay)),
-            _ => None,
-        };
-        if let Some((member, reason)) = removal {
-            let learner = w.members().is_some_and(|all| all.iter().any(|one| one.id == member && one.learner));
-            prop_assert!(learner || keeps_quorum(&w, member), "{reason} of {member}");
-            let own = w.members().unwrap().iter().find(|one| one.id == member).unwrap();
-            match reason {
-                Removal::UnitGone => {
-                    prop_assert_eq!(w.leadership, Leadership::Leader);
-                    prop_assert!(w.peers.expected.is_some(), "Juju was not asked");
-                    prop_assert!(w.own_status().is_none_or(|status| status.member != member));
-                }
-                Removal::Diverged => prop_assert!(false, "only an operator replaces such data"),
-                Removal::NeverHeardOf => prop_assert!(own.learner && !own.is_started()),
-                Removal::Leaving | Removal::DataLost | Removal::FilesDeleted | Removal::GivesWay => {
-                    prop_assert!(own.name == w.member_name() || !own.is_started());
+        #[test]
+        fn the_same_world_always_gives_the_same_answer(w in worlds()) {
+            prop_assert_eq!(next(&w), next(&w));
+            prop_assert_eq!(publication(&w, "t"), publication(&w, "t"));
+        }
+
+        #[test]
+        fn no_removal_ever_costs_quorum(w in worlds()) {
+            let removal = match next(&w) {
+                Next::Do(Step::RemoveMember { member, reason }) => Some((member, reason)),
+                Next::Do(Step::GiveWay(member)) => Some((member, Removal::GivesWay)),
+                _ => None,
+            };
+            if let Some((member, reason)) = removal {
+                let learner = w.members().is_some_and(|all| all.iter().any(|one| one.id == member && one.learner));
+                prop_assert!(learner || keeps_quorum(&w, member), "{reason} of {member}");
+                let own = w.members().unwrap().iter().find(|one| one.id == member).unwrap();
+                match reason {
+                    Removal::UnitGone => {
+                        prop_assert_eq!(w.leadership, Leadership::Leader);
+                        prop_assert!(w.peers.expected.is_some(), "Juju was not asked");
+                        prop_assert!(w.own_status().is_none_or(|status| status.member != member));
+                    }
+                    Removal::Diverged => prop_assert!(false, "only an operator replaces such data"),
+                    Removal::NeverHeardOf => prop_assert!(own.learner && !own.is_started()),
+                    Removal::Leaving | Removal::DataLost | Removal::FilesDeleted | Removal::GivesWay => {
+                        prop_assert!(own.name == w.member_name() || !own.is_started());
+                    }
                 }
             }
         }
-    }
 
-    #[test]
-    fn a_cluster_starts_only_on_the_announced_unit(w in worlds()) {
-        if let Next::Do(Step::WriteConfig { settings, .. }) = next(&w)
-            && settings.initial_cluster_state == ClusterState::New
-        {
-            prop_assert_eq!(w.peers.cluster.bootstrap_unit.as_ref(), Some(&w.unit));
-            prop_assert!(!w.was_started());
-            prop_assert!(w.host.disk.data != Data::Present);
-        }
-    }
-
-    #[test]
-    fn data_is_moved_only_with_a_confirmed_quorum(w in worlds()) {
-        if let Next::Do(Step::MoveDataAside { .. }) = next(&w) {
-            let listed = |members: &[Member]| members.iter().any(|one| one.name == w.member_name());
-            prop_assert!(w.members().is_some_and(|members| !listed(members)));
-            prop_assert!(matches!(w.host.server.service, Service::Stopped | Service::Missing));
-        }
-    }
-
-    #[test]
-    fn a_departing_unit_neither_joins_nor_changes_its_server(mut w in worlds()) {
-        w.event = Event::Leaving("stop".into());
-        let forbidden = matches!(next(&w), Next::Do(
-            Step::InstallSnap(_) | Step::AddLearner { .. } | Step::RestartService
-            | Step::Promote(_) | Step::WriteConfig { .. } | Step::MoveDataAside { .. }
-        ));
-        prop_assert!(!forbidden, "{:?}", next(&w));
-        let mut told = publication(&w, "t");
-        told.unit.retain(|(id, _)| id.endpoint() != "cluster" || !publication::owes_news(&w));
-        prop_assert_eq!(told, publication::Publication::default());
-    }
-
-    #[test]
-    fn consumers_never_get_learners_or_foreign_members(mut w in worlds()) {
-        w.related = vec![consumer("db:7")];
-        let offered = publication(&w, "t").unit.into_iter().find(|(id, _)| id.to_string() == "db:7");
-        if let Some((_, bag)) = offered {
-            let members = w.members().unwrap();
-            for url in bag["connection_string"].as_deref().unwrap().split(',') {
-                let owner = members.iter().find(|one| one.client_urls.iter().any(|own| own == url)).unwrap();
-                prop_assert!(!owner.learner && owner.is_started());
+        #[test]
+        fn a_cluster_starts_only_on_the_announced_unit(w in worlds()) {
+            if let Next::Do(Step::WriteConfig { settings, .. }) = next(&w)
+                && settings.initial_cluster_state == ClusterState::New
+            {
+                prop_assert_eq!(w.peers.cluster.bootstrap_unit.as_ref(), Some(&w.unit));
+                prop_assert!(!w.was_started());
+                prop_assert!(w.host.disk.data != Data::Present);
             }
         }
-    }
 
-    #[test]
-    fn a_settled_unit_stays_settled_in_every_hook(own in 0..3u32, leader in any::<bool>(), hook in "[a-z-]{1,20}") {
-        let mut w = settled(own, &[member(0, false), member(1, false), member(2, false)]);
-        w.leadership = if leader { Leadership::Leader } else { Leadership::Follower };
-        w.event = Event::Look(hook);
-        prop_assert!(matches!(next(&w), Next::Done(reason) if reason.to_string() == "Healthy with 3 known peers"));
+        #[test]
+        fn data_is_moved_only_with_a_confirmed_quorum(w in worlds()) {
+            if let Next::Do(Step::MoveDataAside { .. }) = next(&w) {
+                let listed = |members: &[Member]| members.iter().any(|one| one.name == w.member_name());
+                prop_assert!(w.members().is_some_and(|members| !listed(members)));
+                prop_assert!(matches!(w.host.server.service, Service::Stopped | Service::Missing));
+            }
+        }
+
+        #[test]
+        fn a_departing_unit_neither_joins_nor_changes_its_server(mut w in worlds()) {
+            w.event = Event::Leaving("stop".into());
+            let forbidden = matches!(next(&w), Next::Do(
+                Step::InstallSnap(_) | Step::AddLearner { .. } | Step::RestartService
+                | Step::Promote(_) | Step::WriteConfig { .. } | Step::MoveDataAside { .. }
+            ));
+            prop_assert!(!forbidden, "{:?}", next(&w));
+            let mut told = publication(&w, "t");
+            told.unit.retain(|(id, _)| id.endpoint() != "cluster" || !publication::owes_news(&w));
+            prop_assert_eq!(told, publication::Publication::default());
+        }
+
+        #[test]
+        fn consumers_never_get_learners_or_foreign_members(mut w in worlds()) {
+            w.related = vec![consumer("db:7")];
+            let offered = publication(&w, "t").unit.into_iter().find(|(id, _)| id.to_string() == "db:7");
+            if let Some((_, bag)) = offered {
+                let members = w.members().unwrap();
+                for url in bag["connection_string"].as_deref().unwrap().split(',') {
+                    let owner = members.iter().find(|one| one.client_urls.iter().any(|own| own == url)).unwrap();
+                    prop_assert!(!owner.learner && owner.is_started());
+                }
+            }
+        }
+
+        #[test]
+        fn a_settled_unit_stays_settled_in_every_hook(own in 0..3u32, leader in any::<bool>(), hook in "[a-z-]{1,20}") {
+            let mut w = settled(own, &[member(0, false), member(1, false), member(2, false)]);
+            w.leadership = if leader { Leadership::Leader } else { Leadership::Follower };
+            w.event = Event::Look(hook);
+            prop_assert!(matches!(next(&w), Next::Done(reason) if reason.to_string() == "Healthy with 3 known peers"));
+        }
     }
 }

@@ -123,109 +123,117 @@ fn alternating(client_authority: &'static str, seed: u64) -> Start {
     Start { kind: Kind::Alternating, stretch: 6, units: 1, client_authority, version: "3.4.23", seed }
 }
 
-#[test]
-fn certificates_of_different_ages_follow_a_quiet_renewal_of_their_ca() {
-    use Op::*;
-    let all: [(usize, &[Op]); 4] = [
-        (1, &[Pass(30), Rename]),
-        (1, &[Pass(30), AddUnit, AwaitRenewal, AddUnit]),
-        (2, &[AwaitRenewal, Pack(1), Pass(10), AddUnit]),
-        (3, &[AwaitRenewal, SwitchOff(0, 100)]),
-    ];
-    for (units, ops) in all {
+mod slow {
+    use super::*;
+
+    #[test]
+    fn certificates_of_different_ages_follow_a_quiet_renewal_of_their_ca() {
+        use Op::*;
+        let all: [(usize, &[Op]); 4] = [
+            (1, &[Pass(30), Rename]),
+            (1, &[Pass(30), AddUnit, AwaitRenewal, AddUnit]),
+            (2, &[AwaitRenewal, Pack(1), Pass(10), AddUnit]),
+            (3, &[AwaitRenewal, SwitchOff(0, 100)]),
+        ];
+        for (units, ops) in all {
+            for mode in MODES {
+                assert_eq!(
+                    play(Start { units, ..self_signed(mode) }, ops, 400, None),
+                    Ok(()),
+                    "{mode} {ops:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_revocation_ends_the_notice_for_packed_credentials() {
         for mode in MODES {
-            assert_eq!(play(Start { units, ..self_signed(mode) }, ops, 400, None), Ok(()), "{mode} {ops:?}");
+            let mut cluster = Cluster::deploy(Start { units: 1, ..self_signed(mode) }, None);
+            for (op, cas) in [(Op::AwaitRenewal, 1), (Op::Pack(0), 1), (Op::Rename, 2), (Op::Revoke, 1)] {
+                let until_s = cluster.happen(op);
+                cluster.run_until(until_s + DAY_S).unwrap();
+                let trusted = &cluster.units[&0].world.host.tls.certificates.as_ref().unwrap().trusted;
+                assert_eq!(trusted.certificates().len(), cas, "{mode} {op:?}");
+            }
         }
     }
-}
 
-#[test]
-fn a_revocation_ends_the_notice_for_packed_credentials() {
-    for mode in MODES {
-        let mut cluster = Cluster::deploy(Start { units: 1, ..self_signed(mode) }, None);
-        for (op, cas) in [(Op::AwaitRenewal, 1), (Op::Pack(0), 1), (Op::Rename, 2), (Op::Revoke, 1)] {
-            let until_s = cluster.happen(op);
-            cluster.run_until(until_s + DAY_S).unwrap();
-            let trusted = &cluster.units[&0].world.host.tls.certificates.as_ref().unwrap().trusted;
-            assert_eq!(trusted.certificates().len(), cas, "{mode} {op:?}");
+    #[test]
+    fn a_new_unit_hands_out_no_pair_of_a_client_ca_that_the_members_have_yet_to_load() {
+        use Op::*;
+        let start = Start { kind: Kind::EasyRsa, ..self_signed("own") };
+        assert_eq!(play(start, &[Pass(290), SwitchOff(0, 30), Pass(10), AddUnit], 2700, None), Ok(()));
+    }
+
+    #[test]
+    fn a_successor_that_waits_during_a_notice_is_renewed_in_time() {
+        use Op::*;
+        let start = alternating("own", 16446671474255267632);
+        let before = [Rename, Pass(58), Fail(Outage::Denial, 3), Pass(29), Pass(30), Lead(2), Pack(1)];
+        let after = [AddUnit, AddUnit, AddUnit, Pass(30), Pass(32), Pass(27), SwitchOff(2, 49)];
+        assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
+    }
+
+    #[test]
+    fn a_leader_that_is_still_joining_tells_its_consumers_of_a_new_ca() {
+        use Op::*;
+        let start = alternating("relation", 5706590983171602173);
+        let before = [Rename, Fail(Outage::Denial, 14), AwaitRenewal, Pass(28), Relate, Lead(0)];
+        let after = [ClientAuthority("own"), Pass(25), AddUnit, Lead(3), Rename, Rename];
+        assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
+    }
+
+    #[test]
+    fn the_client_pair_does_not_follow_a_server_that_has_taken_its_last_chance() {
+        use Op::*;
+        let start = Start { units: 3, ..alternating("own", 15752739020234905730) };
+        let before = [AddUnit, AwaitRenewal, Relate, ClientAuthority("own"), Rename, ClientAuthority("own")];
+        let after = [ClientAuthority("relation"), SwitchOff(1, 113), Pass(31), Pass(24), AwaitRenewal];
+        assert_eq!(play(start, &[&before[..], &after].concat(), 2300, None), Ok(()));
+    }
+
+    #[test]
+    fn a_unit_that_returns_just_before_its_certificates_expire_gets_new_ones_from_the_leader() {
+        use Op::*;
+        let start = Start { kind: Kind::Internal, version: "3.4.23", seed: 1531, ..self_signed("own") };
+        let before = [Pass(33), Pass(28), Relate, Rename, RemoveUnit(1), SwitchOff(2, 58)];
+        let after = [AddUnit, AwaitRenewal, SwitchOff(3, 72), Pack(3), Rename, Pass(45)];
+        assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
+    }
+
+    /// etcd 3.4 restarts for a new server certificate, and that restart waits for the member that is down.
+    #[test]
+    fn a_blocked_restart_does_not_let_the_client_certificate_expire() {
+        use Op::*;
+        let start = alternating("relation", 405798010173570098);
+        let growth = [Pass(26), Pack(2), AddUnit, SwitchOff(3, 59), Rename, Pack(3)];
+        let outage = [AddUnit, Pass(50), AwaitRenewal, Rename, SwitchOff(2, 120), Pass(33)];
+        let after = [AddUnit, SwitchOff(2, 82), Pass(14), Pass(39), Relate, Pass(1)];
+        assert_eq!(play(start, &[growth, outage, after].concat(), 2800, None), Ok(()));
+    }
+
+    #[test]
+    fn a_requested_rotation_replaces_the_internal_ca_and_every_key() {
+        use Op::*;
+        let all: [(usize, &[Op]); 3] = [
+            (1, &[RotateCa, Pass(1), Unrelate(0), RotateCa]),
+            (2, &[RotateCa, AddUnit, Lead(1)]),
+            (3, &[SwitchOff(2, 5), RotateCa]),
+        ];
+        for (units, ops) in all {
+            for mode in MODES {
+                let start = Start { kind: Kind::Internal, units, version: "3.4.23", ..self_signed(mode) };
+                assert_eq!(play(start, ops, 60, None), Ok(()), "{mode} {ops:?}");
+            }
         }
     }
-}
 
-#[test]
-fn a_new_unit_hands_out_no_pair_of_a_client_ca_that_the_members_have_yet_to_load() {
-    use Op::*;
-    let start = Start { kind: Kind::EasyRsa, ..self_signed("own") };
-    assert_eq!(play(start, &[Pass(290), SwitchOff(0, 30), Pass(10), AddUnit], 2700, None), Ok(()));
-}
-
-#[test]
-fn a_successor_that_waits_during_a_notice_is_renewed_in_time() {
-    use Op::*;
-    let start = alternating("own", 16446671474255267632);
-    let before = [Rename, Pass(58), Fail(Outage::Denial, 3), Pass(29), Pass(30), Lead(2), Pack(1)];
-    let after = [AddUnit, AddUnit, AddUnit, Pass(30), Pass(32), Pass(27), SwitchOff(2, 49)];
-    assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
-}
-
-#[test]
-fn a_leader_that_is_still_joining_tells_its_consumers_of_a_new_ca() {
-    use Op::*;
-    let start = alternating("relation", 5706590983171602173);
-    let before = [Rename, Fail(Outage::Denial, 14), AwaitRenewal, Pass(28), Relate, Lead(0)];
-    let after = [ClientAuthority("own"), Pass(25), AddUnit, Lead(3), Rename, Rename];
-    assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
-}
-
-#[test]
-fn the_client_pair_does_not_follow_a_server_that_has_taken_its_last_chance() {
-    use Op::*;
-    let start = Start { units: 3, ..alternating("own", 15752739020234905730) };
-    let before = [AddUnit, AwaitRenewal, Relate, ClientAuthority("own"), Rename, ClientAuthority("own")];
-    let after = [ClientAuthority("relation"), SwitchOff(1, 113), Pass(31), Pass(24), AwaitRenewal];
-    assert_eq!(play(start, &[&before[..], &after].concat(), 2300, None), Ok(()));
-}
-
-#[test]
-fn a_unit_that_returns_just_before_its_certificates_expire_gets_new_ones_from_the_leader() {
-    use Op::*;
-    let start = Start { kind: Kind::Internal, version: "3.4.23", seed: 1531, ..self_signed("own") };
-    let before = [Pass(33), Pass(28), Relate, Rename, RemoveUnit(1), SwitchOff(2, 58)];
-    let after = [AddUnit, AwaitRenewal, SwitchOff(3, 72), Pack(3), Rename, Pass(45)];
-    assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
-}
-
-/// etcd 3.4 restarts for a new server certificate, and that restart waits for the member that is down.
-#[test]
-fn a_blocked_restart_does_not_let_the_client_certificate_expire() {
-    use Op::*;
-    let start = alternating("relation", 405798010173570098);
-    let growth = [Pass(26), Pack(2), AddUnit, SwitchOff(3, 59), Rename, Pack(3)];
-    let outage = [AddUnit, Pass(50), AwaitRenewal, Rename, SwitchOff(2, 120), Pass(33)];
-    let after = [AddUnit, SwitchOff(2, 82), Pass(14), Pass(39), Relate, Pass(1)];
-    assert_eq!(play(start, &[growth, outage, after].concat(), 2800, None), Ok(()));
-}
-
-#[test]
-fn a_requested_rotation_replaces_the_internal_ca_and_every_key() {
-    use Op::*;
-    let all: [(usize, &[Op]); 3] = [
-        (1, &[RotateCa, Pass(1), Unrelate(0), RotateCa]),
-        (2, &[RotateCa, AddUnit, Lead(1)]),
-        (3, &[SwitchOff(2, 5), RotateCa]),
-    ];
-    for (units, ops) in all {
-        for mode in MODES {
-            let start = Start { kind: Kind::Internal, units, version: "3.4.23", ..self_signed(mode) };
-            assert_eq!(play(start, ops, 60, None), Ok(()), "{mode} {ops:?}");
-        }
+    #[test]
+    fn certificates_look_after_themselves() {
+        let cases = (starts(), prop::collection::vec(ops(), 0..40));
+        explore(Effort { cases: 5, max_shrink_iters: 60 }, cases, |(start, ops)| {
+            play(start, &ops, DAYS, None).map_err(|broken| format!("{broken:?}"))
+        });
     }
-}
-
-#[test]
-fn certificates_look_after_themselves() {
-    let cases = (starts(), prop::collection::vec(ops(), 0..40));
-    explore(Effort { cases: 5, max_shrink_iters: 60 }, cases, |(start, ops)| {
-        play(start, &ops, DAYS, None).map_err(|broken| format!("{broken:?}"))
-    });
 }

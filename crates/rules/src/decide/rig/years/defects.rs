@@ -56,30 +56,34 @@ impl Cluster {
     }
 }
 
-#[test]
-fn each_verdict_catches_a_planted_defect() {
-    for verdict in Verdict::iter() {
-        let (defect, units, ops): (_, _, &[Op]) = match verdict {
-            // While a machine is off, the blocked status that comes first is no false alarm.
-            Verdict::Expired => (Defect::IgnoresRenewals, 3, &[Op::SwitchOff(0, 140)]),
-            Verdict::Refused => (Defect::GivesClientsNoTime, 1, &[]),
-            Verdict::NotJoined => (Defect::NewUnitsAwaitClient, 1, &[Op::AddUnit]),
-            Verdict::Unwarned => (Defect::AlwaysGreen, 1, &[Op::Fail(Outage::Silence, 120)]),
-            Verdict::FalseAlarm => (Defect::BlamesAuthority, 1, &[]),
-            Verdict::NoNotice => (Defect::ForgetsPeople, 1, &[Op::Pack(0)]),
-            Verdict::Unfinished => (Defect::KeepsOldCa, 2, &[]),
-            Verdict::Compromised => (Defect::ForgetsRotation, 1, &[Op::RotateCa]),
-            Verdict::Unused => (Defect::AsksForClients, 1, &[]),
-            Verdict::Wasteful => (Defect::RestartsInEveryHook, 1, &[]),
-        };
-        let outcome = play(Start { units, ..self_signed("own") }, ops, 400, Some(defect));
-        assert_eq!(outcome.as_ref().map_err(|broken| broken.verdict), Err(verdict), "{outcome:?}");
-    }
-}
+mod slow {
+    use super::*;
 
-#[test]
-fn a_server_key_that_outlasts_a_requested_rotation_is_caught() {
-    let start = Start { kind: Kind::Internal, units: 1, ..self_signed("own") };
-    let outcome = play(start, &[Op::RotateCa], 40, Some(Defect::KeepsServerKeys));
-    assert_eq!(outcome.map_err(|broken| broken.verdict), Err(Verdict::Compromised));
+    #[test]
+    fn each_verdict_catches_a_planted_defect() {
+        for verdict in Verdict::iter() {
+            let (defect, units, ops): (_, _, &[Op]) = match verdict {
+                // While a machine is off, the blocked status that comes first is no false alarm.
+                Verdict::Expired => (Defect::IgnoresRenewals, 3, &[Op::SwitchOff(0, 140)]),
+                Verdict::Refused => (Defect::GivesClientsNoTime, 1, &[]),
+                Verdict::NotJoined => (Defect::NewUnitsAwaitClient, 1, &[Op::AddUnit]),
+                Verdict::Unwarned => (Defect::AlwaysGreen, 1, &[Op::Fail(Outage::Silence, 120)]),
+                Verdict::FalseAlarm => (Defect::BlamesAuthority, 1, &[]),
+                Verdict::NoNotice => (Defect::ForgetsPeople, 1, &[Op::Pack(0)]),
+                Verdict::Unfinished => (Defect::KeepsOldCa, 2, &[]),
+                Verdict::Compromised => (Defect::ForgetsRotation, 1, &[Op::RotateCa]),
+                Verdict::Unused => (Defect::AsksForClients, 1, &[]),
+                Verdict::Wasteful => (Defect::RestartsInEveryHook, 1, &[]),
+            };
+            let outcome = play(Start { units, ..self_signed("own") }, ops, 400, Some(defect));
+            assert_eq!(outcome.as_ref().map_err(|broken| broken.verdict), Err(verdict), "{outcome:?}");
+        }
+    }
+
+    #[test]
+    fn a_server_key_that_outlasts_a_requested_rotation_is_caught() {
+        let start = Start { kind: Kind::Internal, units: 1, ..self_signed("own") };
+        let outcome = play(start, &[Op::RotateCa], 40, Some(Defect::KeepsServerKeys));
+        assert_eq!(outcome.map_err(|broken| broken.verdict), Err(Verdict::Compromised));
+    }
 }
