@@ -43,7 +43,7 @@ $(error name the test: make test-one TEST=NAME)
 endif
 
 .PHONY: help setup basics machines charm dist sim image quick demo format lint unit check doc test test-all test-rest
-.PHONY: integration test-one test-versions test-full faults deny advisories fuzz release-check bench clean
+.PHONY: integration test-one test-versions test-full released faults deny advisories fuzz release-check bench clean
 # Each target needs the processors for itself, and set-up comes first.
 .NOTPARALLEL:
 MAKEFLAGS += --no-print-directory
@@ -155,9 +155,11 @@ test-full: machines needs-test-full image ## run the long end-to-end tests on bo
 	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)
 	@JUJU_SIM_MACHINES=full TEST_SIGNER=easy-rsa scripts/scenarios 'scenario, on booted machines' full $(TEST)
 
-faults: machines needs-faults image ## kill hooks at every hook tool call and break networks and machines while clients write, and print a table (FAULTS=quorum runs one part)
-	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)
+released: needs-charm ## build the earlier releases of the charm, from which some long tests refresh
 	@scripts/pack-released
+
+faults: machines needs-faults image released ## kill hooks at every hook tool call and break networks and machines while clients write, and print a table (FAULTS=quorum runs one part)
+	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)
 	@scripts/faults $(FAULTS)
 
 fuzz: needs-fuzz ## fuzz the charm's own parsers, each for two minutes (PARSER=wal runs one parser)

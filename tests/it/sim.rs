@@ -5,7 +5,7 @@
 //! them work on one [`Model`].
 
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 #[cfg(target_arch = "x86_64")]
@@ -19,11 +19,11 @@ mod kills;
 #[cfg(target_arch = "x86_64")]
 pub mod kubernetes;
 mod ledger;
+mod prerequisites;
 mod refusals;
 mod wait;
 mod writer;
 
-#[cfg(target_arch = "x86_64")]
 pub use bucket::{Bucket, S3};
 pub use cluster::{ETCDCTL, ids_in};
 pub use consumer::DATA;
@@ -31,6 +31,8 @@ pub use cos::Cos;
 pub use driver::Model;
 #[cfg(target_arch = "x86_64")]
 pub use kubernetes::{Controllers, Kubernetes};
+#[cfg(target_arch = "x86_64")]
+pub use prerequisites::{given, given_in, test_charm};
 pub use wait::Status::{Active, Blocked};
 pub use wait::{assert_at_most, wait_until, wait_within};
 pub use writer::{RESTART_MS, Writer};
@@ -49,7 +51,7 @@ pub struct Kind {
 impl Kind {
     /// The version of etcd in its stable channel. The patch depends on the distribution that it comes from.
     pub fn version(&self) -> String {
-        let printed = run_script(&given("ETCD_BINARIES").join(&self.channel[..3]), "./etcd --version", &[]);
+        let printed = run_script(&given_in("ETCD_BINARIES", &self.channel[..3]), "./etcd --version", &[]);
         printed.lines().find_map(|line| line.strip_prefix("etcd Version: ")).unwrap().to_owned()
     }
 
@@ -64,28 +66,12 @@ impl Kind {
     }
 }
 
-/// A path that the Makefile passes to the tests; without it they cannot prove anything, so they fail.
-pub fn given(variable: &str) -> PathBuf {
-    match std::env::var_os(variable) {
-        Some(path) if Path::new(&path).exists() => PathBuf::from(path),
-        Some(path) => {
-            panic!("{variable}: {} is missing: `make test-all` or `make faults` creates it", path.display())
-        }
-        None => panic!("{variable} is not set: run the tests with `make test` or `make test-all`"),
-    }
-}
-
 /// Runs a shell script in a directory of this host, with these arguments; returns its output.
 pub fn run_script(folder: &Path, script: &str, arguments: &[&str]) -> String {
     let words = [&["-ec", script, "sh"], arguments].concat();
     let output = Command::new("sh").args(words).current_dir(folder).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
-}
-
-/// The charm on the other side of a relation, packed: the newest Juju does not deploy directories.
-pub fn test_charm(name: &str) -> String {
-    given("TEST_CHARMS").join(format!("{name}.charm")).display().to_string()
 }
 
 /// Adds text to a table, a file that the script behind `make` has created. It is not opened with `create`:
