@@ -11,6 +11,8 @@ use std::{env, fs};
 
 /// The Juju version of every kind of model that does not name another.
 const USUAL_JUJU: &str = "3.6";
+/// The oldest release of the charm to which a cluster can be refreshed back.
+const OLDEST_WAY_BACK: &str = "0.3.0";
 
 /// A version of Juju with a minor version of etcd.
 #[derive(Clone, Copy, PartialEq)]
@@ -32,7 +34,8 @@ impl Kind<'_> {
 
 fn main() {
     let channels = first_column("../scripts/etcd/versions");
-    let code = [kinds(&channels), upgrade_path(&channels)].concat();
+    let releases = first_column("../scripts/releases");
+    let code = [kinds(&channels), upgrade_path(&channels), refreshes(&releases)].concat();
     let directory = env::var("OUT_DIR").expect("cargo sets OUT_DIR");
     fs::write(Path::new(&directory).join("versions.rs"), code).expect("cannot write the generated code");
 }
@@ -102,4 +105,14 @@ fn upgrade_path(channels: &[String]) -> String {
 
 fn minor(channel: &str) -> &str {
     channel.split_once('/').expect("a channel has the form 3.6/stable").0
+}
+
+/// The macro `tests_from_releases`.
+fn refreshes(releases: &[String]) -> String {
+    let oldest = releases.iter().position(|release| release == OLDEST_WAY_BACK);
+    let mut tests = String::new();
+    for release in &releases[oldest.expect("scripts/releases lacks OLDEST_WAY_BACK")..] {
+        tests += &test(&format!("from_{release}"), &format!("{release:?}"));
+    }
+    format!("macro_rules! tests_from_releases {{ () => {{ {tests} }}; }}\n")
 }

@@ -119,7 +119,7 @@ fn a_lost_list_is_written_again(model: &Model) {
 
 mod long {
     use super::*;
-    use crate::sim::given;
+    use crate::sim::released_charm;
     use crate::taking_over::{take_over, with_earlier_charm};
     use crate::{NEWEST, PRESENT};
 
@@ -132,7 +132,7 @@ mod long {
     fn a_cluster_of_a_development_build_turns_access_control_on_under_load() {
         let model = Model::new(PRESENT);
         model.deploy_easyrsa();
-        model.deploy_etcd_from(&given("RELEASED_CHARMS").join("615d7cb.charm"), "etcd", 3, &[]);
+        model.deploy_etcd_from(&released_charm("0.1.0"), "etcd", 3, &[]);
         model.integrate("etcd", "easyrsa").settle(3);
         turns_access_control_on(&model);
     }
@@ -143,7 +143,7 @@ mod long {
         let options =
             ["certificate_authority=internal", "client_access=by_role", "client_prefixes=alice=/alice/"];
         let options = options.map(|option| ["--config", option]).concat();
-        model.deploy_etcd_from(&given("RELEASED_CHARMS").join("3fce321.charm"), "etcd", 3, &options);
+        model.deploy_etcd_from(&released_charm("0.2.0"), "etcd", 3, &options);
         model.deploy_charm("requirer", "shop");
         model.integrate("shop", "etcd:etcd-client").wait_for("shop", Active, "User shop");
         carry(&model, "shop/0", "/var/lib/requirer", "shop");

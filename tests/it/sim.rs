@@ -24,6 +24,7 @@ mod refusals;
 mod wait;
 mod writer;
 
+#[cfg(target_arch = "x86_64")]
 pub use bucket::{Bucket, S3};
 pub use cluster::{ETCDCTL, ids_in};
 pub use consumer::DATA;
@@ -31,8 +32,7 @@ pub use cos::Cos;
 pub use driver::Model;
 #[cfg(target_arch = "x86_64")]
 pub use kubernetes::{Controllers, Kubernetes};
-#[cfg(target_arch = "x86_64")]
-pub use prerequisites::{given, given_in, test_charm};
+pub use prerequisites::{given, given_in, released_charm, test_charm};
 pub use wait::Status::{Active, Blocked};
 pub use wait::{assert_at_most, wait_until, wait_within};
 pub use writer::{RESTART_MS, Writer};

@@ -12,6 +12,7 @@
 //!
 //! Each generated macro creates tests that call the function `scenario` of its module. `tests_on!(KIND)` and
 //! `tests_on!(KINDS except KIND)` pass it a kind of model, and `tests_on_upgrade_path!()` an index in `UPGRADE_PATH`.
+//! `tests_from_releases!()` passes it each version in `scripts/releases` to which a cluster can be refreshed back.
 
 include!(concat!(env!("OUT_DIR"), "/versions.rs"));
 
@@ -40,4 +41,4 @@ macro_rules! on_kinds {
     };
 }
 
-pub(crate) use {on_kinds, tests_on, tests_on_upgrade_path};
+pub(crate) use {on_kinds, tests_from_releases, tests_on, tests_on_upgrade_path};

@@ -20,4 +20,4 @@ runs:
         key: >-
           ${{ runner.os }}-${{ runner.arch }}-${{ inputs.name }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/*',
           'rust-toolchain.toml', 'scripts/needs/*', 'scripts/pack-released', 'scripts/etcd/**', 'scripts/requirements.txt',
-          'tests/charms/*/requirements.txt') }}
+          'scripts/releases', 'tests/charms/*/requirements.txt') }}

@@ -73,13 +73,13 @@ mod long {
     use super::*;
     use crate::PRESENT;
     use crate::backups::truth::now;
-    use crate::sim::{Bucket, Model, given};
+    use crate::sim::{Bucket, Model, released_charm};
     use crate::taking_over::take_over;
 
     #[test]
     fn old_and_new_services_write_to_one_store_during_a_refresh() {
         let model = Model::new(PRESENT);
-        let released = given("RELEASED_CHARMS").join("3fce321.charm");
+        let released = released_charm("0.2.0");
         model.deploy_etcd_from(&released, "etcd", 3, &["--config", "certificate_authority=internal"]);
         model.settle(3);
         model.make_bucket(Bucket::MinioOnTrack2, None);

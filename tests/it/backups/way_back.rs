@@ -8,38 +8,14 @@ mod long {
 
     use crate::backups::put;
     use crate::backups::truth::{UNIT, await_health, checked, now, store};
-    use crate::sim::{Bucket, Model, RESTART_MS, Writer, given, wait_until};
+    use crate::sim::{Bucket, Model, RESTART_MS, Writer, given, released_charm, wait_until};
     use crate::upgrading::version;
     use crate::{OLD_ETCD, PRESENT};
 
-    #[test]
-    fn a_cluster_of_0_3_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
-        refresh_and_refresh_back("4031d7d.charm");
-    }
+    mod a_cluster_is_refreshed_and_refreshed_back_under_load_with_its_backups {
+        use super::refresh_and_refresh_back as scenario;
 
-    #[test]
-    fn a_cluster_of_0_4_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
-        refresh_and_refresh_back("daf4e74.charm");
-    }
-
-    #[test]
-    fn a_cluster_of_0_5_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
-        refresh_and_refresh_back("e04e2c71.charm");
-    }
-
-    #[test]
-    fn a_cluster_of_0_6_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
-        refresh_and_refresh_back("e088f240.charm");
-    }
-
-    #[test]
-    fn a_cluster_of_0_7_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
-        refresh_and_refresh_back("da55205b.charm");
-    }
-
-    #[test]
-    fn a_cluster_of_0_8_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
-        refresh_and_refresh_back("ab7bcab9.charm");
+        crate::versions::tests_from_releases!();
     }
 
     /// The result keys of the reporting actions, each as `ACTION.KEY`, for the actions that the running charm has.
@@ -63,9 +39,9 @@ mod long {
         }
     }
 
-    fn refresh_and_refresh_back(package: &str) {
+    fn refresh_and_refresh_back(release: &str) {
         let model = Model::new(PRESENT);
-        let released = given("RELEASED_CHARMS").join(package);
+        let released = released_charm(release);
         model.deploy_easyrsa();
         model.deploy_etcd_from(&released, "etcd", 3, &[]);
         model.integrate("etcd", "easyrsa").settle(3);
@@ -121,7 +97,7 @@ mod long {
         model.deploy_etcd_with(3, &["--config", "client_authority=own"]);
         model.integrate("etcd", "easyrsa").settle(3);
         let writer = Writer::deploy(&model);
-        let charms = [given("RELEASED_CHARMS").join("daf4e74.charm"), given("ETCD_CHARM")];
+        let charms = [released_charm("0.4.0"), given("ETCD_CHARM")];
         for (charm, heartbeat_ms) in charms.iter().zip([110, 120]) {
             model.run(&["refresh", "etcd", "--path", &charm.display().to_string()]);
             model.settle(3);
@@ -179,7 +155,7 @@ install /run/wrapper /usr/local/sbin/$1"#;
     fn cluster_of_0_4_0() -> Model {
         let model = Model::new(OLD_ETCD);
         model.deploy_easyrsa();
-        model.deploy_etcd_from(&given("RELEASED_CHARMS").join("daf4e74.charm"), "etcd", 3, &[]);
+        model.deploy_etcd_from(&released_charm("0.4.0"), "etcd", 3, &[]);
         model.integrate("etcd", "easyrsa").settle(3);
         model
     }

@@ -21,6 +21,11 @@ pub fn test_charm(name: &str) -> String {
     given_in("TEST_CHARMS", &format!("{name}.charm")).display().to_string()
 }
 
+/// An earlier release of this charm, by its version in `scripts/releases`.
+pub fn released_charm(version: &str) -> PathBuf {
+    given_in("RELEASED_CHARMS", &format!("{version}.charm"))
+}
+
 /// Fails if these arguments of juju-sim select a tested etcd that has not been built. The test would otherwise wait for
 /// the charm until its timeout.
 pub(super) fn require_channels(arguments: &[&str]) {
