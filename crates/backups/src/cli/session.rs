@@ -99,8 +99,14 @@ impl Scratch {
         made.map(Scratch).with_context(|| format!("cannot write to {}", parent.display()))
     }
 
+    /// Prefers `/var/tmp`, because `/tmp` may be in memory. A container may have only the latter.
+    #[expect(clippy::disallowed_methods, reason = "`env::temp_dir` does not tell whether TMPDIR is set")]
     pub fn temporary() -> Result<Scratch> {
-        Scratch::inside(&std::env::temp_dir()).context("TMPDIR")
+        let made = match std::env::var_os("TMPDIR").filter(|directory| !directory.is_empty()) {
+            Some(directory) => Scratch::inside(directory.as_ref()),
+            None => Scratch::inside("/var/tmp".as_ref()).or_else(|_| Scratch::inside("/tmp".as_ref())),
+        };
+        made.context("TMPDIR")
     }
 }
 
