@@ -101,7 +101,7 @@ func load(endpoints, stopFile string) {
 	for endpoint := range strings.SplitSeq(endpoints, ",") {
 		member := connect(endpoint)
 		must(send(member, clientv3.OpGet("/load/0")))
-		go reportStops(member, &observed)
+		go reportStops(member)
 	}
 	for index := range watches {
 		go func() {
@@ -157,15 +157,15 @@ func measure(client *clientv3.Client, number int, start time.Time, observed *his
 	}
 }
 
-// reportStops records each time that the member closes its connection.
-func reportStops(member *clientv3.Client, observed *history) {
+// reportStops logs each time that the member closes its connection.
+func reportStops(member *clientv3.Client) {
 	connection := member.ActiveConnection()
 	for {
 		connection.Connect()
 		state := connection.GetState()
 		connection.WaitForStateChange(context.Background(), state)
 		if state == connectivity.Ready {
-			observed.addStop()
+			log.Print("a member closed its connection")
 		}
 	}
 }

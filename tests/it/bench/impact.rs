@@ -30,40 +30,41 @@ const IDLE_TIME: Duration = Duration::from_secs(45);
 /// The client continues for this long after an operation, whose writes may still be on their way to the disk.
 const TRAILING_TIME: Duration = Duration::from_secs(3);
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(900);
+/// The results of a defragmentation vary widely, so the README gives their range over this many runs.
+const DEFRAGMENTATION_RUNS: usize = 3;
 
 /// The headings of the client's figures, with their keys in its summary.
-const FIGURES: [(&str, &str); 7] = [
+const FIGURES: [(&str, &str); 6] = [
     ("requests", "requests"),
     ("failed", "failed"),
     ("over 1 s", "slow"),
     ("99th percentile (ms)", "p99_ms"),
     ("maximum (ms)", "max_ms"),
-    ("interrupted", "interrupted"),
     ("elections", "elections"),
 ];
 
 #[test]
 fn a_client_is_timed_during_each_kind_of_maintenance() {
+    let mut rows = Vec::new();
+    let mut runs = Vec::new();
+    // A member is defragmented only once in a window, so each run needs a new cluster.
+    for run in 1..DEFRAGMENTATION_RUNS {
+        runs.push(Bench::filled(&deploy(), &mut rows).compare_defragmentations(run));
+    }
     let model = &deploy();
-    let mut bench = Bench { model, endpoints: endpoints(model), rows: Vec::new() };
-    bench.fill();
+    let mut bench = Bench::filled(model, &mut rows);
+    runs.push(bench.compare_defragmentations(DEFRAGMENTATION_RUNS));
+    figure("defragmentation", &headline(&Vec::from_iter(runs.iter().map(|run| &run.scheduled))));
+    figure("defragmentation, beside", &headline(&Vec::from_iter(runs.iter().map(|run| &run.baseline))));
     figure("speed of the limited disk", &disk_speed(model));
     let leader = || model.raft_leader(&model.units("etcd"));
 
-    bench.measure("idle", || std::thread::sleep(IDLE_TIME));
-    let scheduled = bench.measure("defragmentation in `defrag_window`", || defragment_on_schedule(model));
-    assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
-    model.reset("defrag_window").wait_idle("etcd");
     bench.add_unused_space();
     bench.measure("`defrag local=true` on all units", || {
         model.run(&["run", "etcd/0", "etcd/1", "etcd/2", "defrag", "local=true", "--wait=30m"]);
     });
     assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
-    let baseline = bench.measure("baseline: `etcdctl defrag --cluster`", || {
-        model.etcdctl(CLIENT_UNIT, "--command-timeout=5m defrag --cluster");
-    });
-    figure("defragmentation", &headline(&scheduled));
-    figure("defragmentation, beside", &headline(&baseline));
+    bench.measure("idle", || std::thread::sleep(IDLE_TIME));
 
     let unit = leader();
     let checkup = || assert_eq!(model.run_action(&unit, &["checkup"])["checks"]["same-data"], "ok");
@@ -84,24 +85,44 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     let columns =
         [&["operation", "duration (s)"][..], &FIGURES.map(|(heading, _)| heading), &["peak memory (MiB)"]]
             .concat();
-    tell("impact", &columns, &bench.rows);
+    tell("impact", &columns, &rows);
+}
+
+/// The client's summaries of one run.
+struct Defragmentations {
+    scheduled: Value,
+    baseline: Value,
 }
 
 struct Bench<'a> {
     model: &'a Model,
     endpoints: String,
-    rows: Vec<Vec<String>>,
+    rows: &'a mut Vec<Vec<String>>,
 }
 
-impl Bench<'_> {
-    fn client_command(&self, command: &str, arguments: &str) -> String {
-        format!(". /etc/profile.d/etcd.sh; {TOOL} {command} {} {arguments}", self.endpoints)
+impl<'a> Bench<'a> {
+    fn filled(model: &'a Model, rows: &'a mut Vec<Vec<String>>) -> Bench<'a> {
+        let bench = Bench { model, endpoints: endpoints(model), rows };
+        model
+            .shell(CLIENT_UNIT, &bench.client_command("fill", &format!("/live/ {LIVE_MIB} {KEYS_PER_PAGE}")));
+        bench.add_unused_space();
+        bench
     }
 
-    fn fill(&self) {
-        self.model
-            .shell(CLIENT_UNIT, &self.client_command("fill", &format!("/live/ {LIVE_MIB} {KEYS_PER_PAGE}")));
-        self.add_unused_space();
+    fn compare_defragmentations(&mut self, run: usize) -> Defragmentations {
+        let model = self.model;
+        let scheduled =
+            self.measure(&format!("`defrag_window`, run {run}"), || defragment_on_schedule(model));
+        assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
+        model.reset("defrag_window").wait_idle("etcd");
+        let baseline = self.measure(&format!("baseline: `etcdctl defrag --cluster`, run {run}"), || {
+            model.etcdctl(CLIENT_UNIT, "--command-timeout=5m defrag --cluster");
+        });
+        Defragmentations { scheduled, baseline }
+    }
+
+    fn client_command(&self, command: &str, arguments: &str) -> String {
+        format!(". /etc/profile.d/etcd.sh; {TOOL} {command} {} {arguments}", self.endpoints)
     }
 
     fn add_unused_space(&self) {
@@ -243,9 +264,14 @@ fn evict_database(model: &Model, unit: &str) {
     });
 }
 
-fn headline(summary: &Value) -> String {
-    let longest_s = summary["max_ms"].as_f64().unwrap() / 1000.0;
-    let failed = &summary["failed"];
-    let interrupted = &summary["interrupted"];
-    format!("{interrupted} requests interrupted, {failed} others failed, longest wait {longest_s:.1} s")
+fn headline(summaries: &[&Value]) -> String {
+    let range = |key: &str, show: fn(u64) -> String| {
+        let values = summaries.iter().map(|summary| summary[key].as_u64().unwrap());
+        let lowest = show(values.clone().min().unwrap());
+        let highest = show(values.max().unwrap());
+        if lowest == highest { lowest } else { format!("{lowest} to {highest}") }
+    };
+    let failed = range("failed", |count| count.to_string());
+    let longest_s = range("max_ms", |ms| format!("{:.1}", ms as f64 / 1000.0));
+    format!("{failed} requests failed, longest wait {longest_s} s")
 }
