@@ -115,3 +115,29 @@ fn on_another_distribution_set_up_goes_on_or_lists_what_is_missing() {
     assert!(ended.said.contains("  - protoc's own .proto files"), "{}", ended.said);
     assert_eq!(lacking.calls_of_apt(), "");
 }
+
+#[test]
+fn a_repeated_scenario_replaces_only_its_own_result() {
+    let machine = Machine::with(&[]);
+    let copy = machine.0.path().display();
+    let copy_pages = format!("cp -r --parents scripts README.md docs/figures.md {copy}");
+    let record = |rows: &str, description: &str| {
+        fs::write(machine.0.path().join("rows"), rows).unwrap();
+        let line = format!("cd {copy} && CARGO_TARGET_DIR= scripts/record-faults rows {description}");
+        let ended = machine.run(&line);
+        assert!(ended.is_success, "{}", ended.said);
+        fs::read_to_string(machine.0.path().join("README.md")).unwrap()
+    };
+    let original = fs::read_to_string(Path::new(PROJECT).join("README.md")).unwrap();
+    assert!(machine.run(&copy_pages).is_success);
+    assert_eq!(record("a::one\t5\t0\n", ""), original, "there is no complete run yet");
+
+    let complete = "a::one\t100\t0\na::two\t7\t0\na::two\tFAILED\na::three\tFAILED\n";
+    assert!(record(complete, "some-run").contains(">0 of 107 in 2 scenarios; 2 more FAILED<"));
+    assert!(record("a::two\t20\t0\n", "").contains(">0 of 120 in 2 scenarios; 1 more FAILED<"));
+    assert!(record("a::three\t3\t0\n", "").contains(">0 of 123 in 3 scenarios<"));
+    assert!(record("a::one\tFAILED\n", "").contains(">0 of 23 in 2 scenarios; 1 more FAILED<"));
+
+    assert!(machine.run(&copy_pages).is_success);
+    assert_eq!(record("a::one\t5\t0\n", ""), original, "the pages show another run");
+}
