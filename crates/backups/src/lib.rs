@@ -54,6 +54,7 @@ pub mod comparison;
 pub mod coordinator;
 pub mod format;
 pub mod front;
+mod growing_file;
 pub mod member;
 pub mod progress;
 pub mod restore;
