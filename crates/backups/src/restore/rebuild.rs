@@ -13,6 +13,7 @@ use anyhow::{Context as _, Error, Result, ensure};
 use etcd_charm_ports::etcd::{self, Client, Purpose, Revision, Survey, Version};
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::paced::{Cache, PacedFile};
+use tempfile::NamedTempFile;
 use tokio::task::spawn_blocking;
 
 use super::log_reader::{Reader, STEP, Unsound, blame, parts};
@@ -22,11 +23,14 @@ use crate::catalog::{Manifest, listing};
 use crate::format::codec::Keys;
 use crate::format::names::{Full, Point};
 use crate::progress::Progress;
-use crate::room;
 use crate::snapshot::restoring::archive::DATABASE;
 use crate::snapshot::restoring::{v3, versions};
 use crate::store::Store;
 use crate::undo::keys::selection::Selection;
+use crate::{growing_file, room};
+
+/// Bytes to read or write at a time.
+const BUFFER: usize = 256 << 10;
 
 /// The context of an error in a segment: the last revision that can be restored without that segment.
 #[derive(Debug, derive_more::Display)]
@@ -120,38 +124,60 @@ pub(crate) async fn open_manifest(reader: Reader<'_>, source: &str, full: Full) 
     Ok(manifest)
 }
 
-/// Downloads and unpacks a full backup into the scratch directory, and checks it.
+/// Downloads and unpacks a full backup into the scratch directory, and checks it. The three stages run concurrently.
 pub(crate) async fn unpack(reader: Reader<'_>, source: &str, full: Full) -> Result<()> {
     let name = format!("{source}/{}", full.object());
     let manifest = open_manifest(reader, source, full).await?;
     let bytes = full.bytes.with_context(|| Unsound(format!("{name} is missing")))?;
     room::check(reader.scratch_dir, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
-    let object = PacedFile::new(tempfile::tempfile_in(reader.scratch_dir)?, Cache::Evict);
-    let mut object = BufWriter::with_capacity(1 << 18, object);
+    let object = NamedTempFile::new_in(reader.scratch_dir)?;
+    let (to_object, from_object) = open_growing(object.path(), Cache::Evict)?;
+    // Without its name, the file is freed as soon as it has been unpacked.
+    drop(object);
+    let path = reader.scratch_dir.join(DATABASE);
+    let (to_database, from_database) = open_growing(&path, Cache::Keep)?;
+
+    let keys = reader.keys.clone();
+    let limit = manifest.bytes.saturating_add(1);
+    let unpacking = spawn_blocking(move || {
+        let mut from = keys.open(BufReader::with_capacity(BUFFER, from_object), full.is_encrypted, limit)?;
+        let mut to = BufWriter::with_capacity(BUFFER, to_database);
+        io::copy(&mut from, &mut to)?;
+        anyhow::Ok(to.flush()?)
+    });
+    let hashing = spawn_blocking(move || etcd::check_snapshot(from_database));
+
+    let mut to_object = BufWriter::with_capacity(BUFFER, to_object);
     let downloading = |done| reader.progress.bytes("downloading the full backup", done, bytes);
-    let sum = reader.store.download(&name, &mut object, bytes, downloading).await?;
-    let has_changed = manifest.crc32c.is_some_and(|written| written != sum);
+    let downloaded = reader.store.download(&name, &mut to_object, bytes, downloading).await;
+    let flushed = to_object.flush();
+    drop(to_object);
 
     reader.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
-    let mut object = object.into_inner()?.into_inner();
-    let keys = reader.keys.clone();
-    let path = reader.scratch_dir.join(DATABASE);
-    let unpacked = spawn_blocking(move || {
-        io::Seek::rewind(&mut object)?;
-        let from = BufReader::with_capacity(1 << 18, PacedFile::new(object, Cache::Evict));
-        let from = keys.open(from, full.is_encrypted, manifest.bytes.saturating_add(1))?;
-        let to = PacedFile::new(File::create(&path)?, Cache::Keep);
-        let found = etcd::check_snapshot(Copying { from, to })?;
-        ensure!(found == (manifest.bytes, manifest.sha256), "it does not match its manifest");
+    // Both threads must end even after a failed download, because the caller may unpack another backup into this file.
+    let unpacked = unpacking.await?;
+    let hashed = hashing.await?;
+    let sum = downloaded?;
+    flushed?;
+    let has_changed = manifest.crc32c.is_some_and(|written| written != sum);
+    let checked = unpacked.and_then(|()| {
+        ensure!(hashed? == (manifest.bytes, manifest.sha256), "it does not match its manifest");
         ensure!(etcd::describe(&path)?.revision == full.id.revision, "its revision does not match its name");
         Ok(())
     });
-    unpacked.await?.map_err(|error| {
+    checked.map_err(|error| {
         if is_out_of_resources(&error) {
             return error.context(format!("cannot unpack {name}"));
         }
         blame(error, has_changed).context(Unsound(format!("{name} is damaged")))
     })
+}
+
+/// Creates a file that one stage of [`unpack`] writes while the next one reads it.
+fn open_growing(path: &Path, cache: Cache) -> io::Result<(impl Write + use<>, impl Read + use<>)> {
+    let writer = PacedFile::new(File::create(path)?, cache);
+    let reader = PacedFile::new(File::open(path)?, cache);
+    Ok(growing_file::connect(writer, reader))
 }
 
 /// The part of [`Rebuild::write`] that follows [`unpack`].
@@ -223,17 +249,4 @@ fn is_out_of_resources(error: &Error) -> bool {
 
     let mut kinds = error.chain().filter_map(|cause| cause.downcast_ref().map(io::Error::kind));
     kinds.any(|kind| matches!(kind, StorageFull | QuotaExceeded | FileTooLarge | OutOfMemory))
-}
-
-/// A reader that also writes what it reads into a file.
-struct Copying<R> {
-    from: R,
-    to: PacedFile,
-}
-
-impl<R: Read> Read for Copying<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.from.read(buffer)?;
-        self.to.write_all(&buffer[..count]).map(|()| count)
-    }
 }
