@@ -38,6 +38,7 @@ pub use comparing::compare_before;
 pub use config_change::reopen;
 pub(crate) use defragment::{
     LOOK_FIRST, clean_up_killed_defragmentation, defragment, why_no_room_to_defragment,
+    why_no_room_while_serving,
 };
 use etcd_charm_backups::snapshot::restoring::swap;
 use etcd_charm_ports::host;

@@ -55,7 +55,9 @@ async fn under_locks(
     work: impl AsyncFnOnce(&MemberStatus) -> Result<(), StepError>,
 ) -> Result<(), StepError> {
     let status = world.own_voter().context("this unit's member is not responding")?;
-    check_disk_space(world, status)?;
+    if let Some(why) = why_no_room_while_serving(world, status) {
+        return Err(StepError::Failed(why));
+    }
     let client = another(world).await?;
     let may_hold = |name: &str| may_hold_lock(world, name);
     let maintenance = match ClusterLock::Maintenance.try_take(&client, &world.unit, may_hold).await? {
@@ -141,9 +143,8 @@ pub(crate) async fn clean_up_killed_defragmentation() {
 }
 
 /// The reserve is larger than for a full database, because the write-ahead log keeps growing.
-fn check_disk_space(world: &World, status: &MemberStatus) -> Result<(), StepError> {
-    let why = why_no_room_to_defragment(room::SPARE_BYTES, Path::new(&world.host.disk.place.data), status);
-    why.map_or(Ok(()), |why| Err(StepError::Failed(why)))
+pub(crate) fn why_no_room_while_serving(world: &World, status: &MemberStatus) -> Option<String> {
+    why_no_room_to_defragment(room::SPARE_BYTES, Path::new(&world.host.disk.place.data), status)
 }
 
 async fn shrink(world: &World) -> Result<(), StepError> {

@@ -11,7 +11,7 @@ use super::call::{Call, Seen};
 use super::defrag::local;
 use super::pause::{TURN_MAX, come_back, output, perform_in_turn};
 use super::report::Report;
-use crate::act::StepError;
+use crate::act::{self, StepError};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -29,6 +29,9 @@ pub(super) async fn run(call: Call<'_>, seen: &Seen, given: &Parameters) -> Resu
     }
     if let Some(why) = defragmentation::why_restart_refused(world) {
         bail!(why);
+    }
+    if let Some(why) = world.own_voter().and_then(|own| act::why_no_room_while_serving(world, own)) {
+        bail!("etcd was not restarted: {why}");
     }
     // The restart comes first, because a member that misses too many writes gets the raft leader's fragmented file.
     let restarted = restart(call, seen, local::turn_timeout(world)).await?;

@@ -30,6 +30,7 @@ fn a_healthy_cluster_is_maintained(kind: Kind) {
     a_support_bundle_has_no_secrets(&model);
     defragmenting_does_not_stop_clients(&model);
     defragmenting::the_port_is_closed_and_a_killed_action_leaves_nothing(&model);
+    a_member_that_cannot_be_defragmented_is_not_restarted(&model);
     another_units_full_disk_is_left_alone(&model);
     model.assert_no_hook_failed();
     what_cannot_be_done_is_told(&model);
@@ -282,6 +283,19 @@ fn defragmenting_does_not_stop_clients(model: &Model) {
     defragmenting::on_request(model, results["offline-command"].as_str().unwrap());
     defragmenting::after_restart(model, &leader);
     writer.stop(GAP_MS);
+}
+
+/// The disk has the 128 MiB that a restart needs, but no room for a copy of the data too.
+fn a_member_that_cannot_be_defragmented_is_not_restarted(model: &Model) {
+    let fill =
+        "head -c 1000000 /dev/zero | tr '\\0' x > /tmp/value; for n in $(seq 8); do put /large/$n; done";
+    model.shell("etcd/2", &format!("{ETCDCTL}\n{PUT}; {fill}"));
+    model.run(&["lab", "fill-disk", "etcd/2", "--free", "134000"]);
+    let server = model.server_pid("etcd/2");
+    let message = model.failing_action("etcd/2", &["restart", "defrag=true"]);
+    assert!(message.starts_with("etcd was not restarted: ") && message.contains("disk space"), "{message}");
+    assert_eq!(model.server_pid("etcd/2"), server);
+    model.run(&["lab", "free-disk", "etcd/2"]);
 }
 
 fn another_units_full_disk_is_left_alone(model: &Model) {
