@@ -469,8 +469,8 @@ alarm-disarm:
   additionalProperties: false
 compact:
   description: |
-    Discard the old values of all keys up to a revision. To return the freed space to the file system, run the `defrag`
-    action afterwards.
+    Discard the old values of all keys up to a revision. To return the freed space to the file system, run
+    `defrag local=true` on all units afterwards.
   params:
     revision:
       type: [string, integer]

@@ -67,7 +67,7 @@ impl Sizes {
         let left = if is_at_quota { 0 } else { (self.quota - self.quota / 20).saturating_sub(self.in_use) };
         (bytes > left).then(|| {
             format!(
-                "the keys need up to {} MiB, and {} MiB are left below the quota: run the maintain action, or raise quota_backend_bytes",
+                "the keys need up to {} MiB, and {} MiB are left below the quota: run compact and then defrag local=true on all units (maintain during a NOSPACE alarm), or raise quota_backend_bytes",
                 bytes.div_ceil(1 << 20),
                 left >> 20
             )
