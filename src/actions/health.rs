@@ -162,7 +162,7 @@ fn why_unhealthy(look: &Local) -> Option<String> {
 /// Whether the only members that are down were stopped on purpose.
 fn is_planned(world: &World) -> bool {
     world.etcd.has_no_alarms()
-        && (defragmentation::stopped_unit(world).is_some() || lacks_only_stopped(world))
+        && (defragmentation::unit_in_maintenance(world).is_some() || lacks_only_stopped(world))
 }
 
 fn lacks_only_stopped(world: &World) -> bool {

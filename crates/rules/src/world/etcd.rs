@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use etcd_charm_ports::etcd::{Alarm, Member, MemberId, MemberStatus, Permission, Users, Version};
+use etcd_charm_ports::etcd::{Alarm, AlarmKind, Member, MemberId, MemberStatus, Permission, Users, Version};
 use etcd_charm_ports::juju::UnitName;
 
 use super::contact::Contact;
@@ -57,6 +57,12 @@ impl Etcd {
     /// The alarms were listed, and there are none.
     pub fn has_no_alarms(&self) -> bool {
         self.alarms.known().is_some_and(Vec::is_empty)
+    }
+
+    /// Whether etcd rejects writes because of its quota. A restore's fence is a NOSPACE alarm too, and does not count.
+    pub fn is_full(&self) -> bool {
+        let mut alarms = self.alarms.known().into_iter().flatten();
+        alarms.any(|alarm| alarm.kind == AlarmKind::NoSpace && alarm.fenced_by().is_none())
     }
 
     /// Whether a quorum has confirmed the members, each of them is a healthy voter, and no alarm is raised.

@@ -76,7 +76,7 @@ fn stopped(w: &World) -> Option<Reason> {
 
 /// A hook that ends early may not mention the unhealthy members, which are why the action fails.
 fn with_sick_members(w: &World, reason: Reason) -> Reason {
-    let is_expected = defragmentation::stopped_unit(w).is_some() || restoring::under_way(w).is_some();
+    let is_expected = defragmentation::unit_in_maintenance(w).is_some() || restoring::under_way(w).is_some();
     // In these states the unit's own status already explains why its member does not serve.
     let is_explained = w.own_status().is_none() || ownership::foreign(w).is_some();
     if is_expected || is_explained || reason.is_unhealthy() {
@@ -137,7 +137,7 @@ fn absent_members(w: &World) -> Vec<Advice> {
     if let Some(unit) = w.awaited_pause() {
         all.push(advise!("{unit} is paused: {}", advice::about_pause(w, unit)));
     }
-    if let Some(unit) = defragmentation::stopped_unit(w) {
+    if let Some(unit) = defragmentation::unit_in_maintenance(w) {
         all.push(format!("{unit} is being defragmented; wait for that to finish").into());
     }
     for learner in members.iter().filter(|member| member.learner) {

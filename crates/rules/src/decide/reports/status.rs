@@ -88,7 +88,7 @@ fn of(w: &World) -> Reason {
     }
     moving
         .or_else(|| without_quorum(w))
-        .or_else(|| sick_members(w).filter(|_| defragmentation::stopped_unit(w).is_none()))
+        .or_else(|| sick_members(w).filter(|_| defragmentation::unit_in_maintenance(w).is_none()))
         .or_else(|| no_space::failure(w))
         .or_else(|| alarms(w))
         .or_else(|| startup_check::status(w))
@@ -100,7 +100,7 @@ fn of(w: &World) -> Reason {
 
 /// A defragmentation holds the restart lock too, but it can take long, and only adds a warning.
 fn awaited_restart(w: &World) -> Option<Reason> {
-    if defragmentation::stopped_unit(w).is_some() {
+    if defragmentation::unit_in_maintenance(w).is_some() {
         return None;
     }
     let unit = w.members()?.iter().find_map(|member| w.restarting_unit(member))?;

@@ -1,6 +1,6 @@
 //! The warnings that a healthy unit adds to its status.
 
-use etcd_charm_ports::etcd::{AlarmKind, NEWEST_TESTED, quota_bytes};
+use etcd_charm_ports::etcd::{NEWEST_TESTED, quota_bytes};
 
 use super::{checkup, ignored_options, monitor, monitoring};
 use crate::decide::backups::notices;
@@ -98,7 +98,7 @@ fn missing_compaction(w: &World) -> Option<Warning> {
 }
 
 fn in_maintenance(w: &World) -> Option<Warning> {
-    defragmentation::stopped_unit(w).map(|unit| Warning::InMaintenance { unit: unit.to_string() })
+    defragmentation::unit_in_maintenance(w).map(|unit| Warning::InMaintenance { unit: unit.to_string() })
 }
 
 fn unread_relations(w: &World) -> Vec<Warning> {
@@ -111,7 +111,7 @@ fn plain_http(w: &World) -> Option<Warning> {
 
 /// The warning about a database that still accepts writes, with the gentlest remedy that frees enough space.
 pub(super) fn near_quota(w: &World) -> Option<Warning> {
-    if is_full(w) {
+    if w.etcd.is_full() {
         return None;
     }
     let percent = filling(&w.host, &w.etcd)?;
@@ -121,11 +121,6 @@ pub(super) fn near_quota(w: &World) -> Option<Warning> {
         return Some(Warning::Filling { percent });
     }
     Some(Warning::Fragmented { percent })
-}
-
-/// Whether etcd rejects writes because of its quota.
-fn is_full(w: &World) -> bool {
-    w.etcd.alarms.known().is_some_and(|alarms| alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace))
 }
 
 /// The configuration file shows the level, whichever option has set it.

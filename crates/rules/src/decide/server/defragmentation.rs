@@ -93,7 +93,7 @@ pub fn on_request(w: &World) -> Result<Step, String> {
     if let Some(why) = why_refused(w) {
         return Err(why);
     }
-    if let Some(unit) = stopped_unit(w) {
+    if let Some(unit) = unit_in_maintenance(w) {
         return Err(format!("{unit} is being defragmented"));
     }
     if !is_calm(w) || w.is_outdated() {
@@ -139,7 +139,7 @@ pub(crate) fn opens_s(w: &World) -> Option<u64> {
 
 /// The other unit whose maintenance explains why its member, and no other, is unhealthy. If that unit fails, its lock
 /// expires within a minute.
-pub fn stopped_unit(w: &World) -> Option<&UnitName> {
+pub fn unit_in_maintenance(w: &World) -> Option<&UnitName> {
     let unit = w.etcd.maintained_by.as_ref().filter(|unit| **unit != w.unit)?;
     let unhealthy = Vec::from_iter(w.members()?.iter().filter(|member| !w.is_healthy(member.id)));
     matches!(unhealthy[..], [member] if member.name == unit.member_name()).then_some(unit)

@@ -3,7 +3,7 @@
 //! A member serves nothing while it is defragmented, so all others must be healthy. A full database is the exception: its
 //! writes fail already, and only a defragmentation ends that.
 
-use etcd_charm_ports::etcd::{AlarmKind, Member};
+use etcd_charm_ports::etcd::Member;
 
 use super::no_space;
 use crate::world::naming::unit_or_name;
@@ -32,12 +32,12 @@ pub fn targets(w: &World) -> Result<Targets<'_>, String> {
             None => targets.members.push(member),
         }
     }
-    if targets.members.is_empty() || (!is_full(w) && !targets.skipped.is_empty()) {
+    if targets.members.is_empty() || (!w.etcd.is_full() && !targets.skipped.is_empty()) {
         return Err(targets.skipped.join("; "));
     }
     let why_needed =
         |member: &Member| quorum::why_not_stop(member.id, members, &w.etcd.health, &w.etcd.links);
-    if !is_full(w)
+    if !w.etcd.is_full()
         && members.len() > 2
         && let Some(why) = members.iter().find_map(why_needed)
     {
@@ -53,13 +53,8 @@ pub fn targets(w: &World) -> Result<Targets<'_>, String> {
 
 /// The members that an action waits for, because hooks may be defragmenting them to end a NOSPACE alarm.
 pub fn busy_members(w: &World) -> Vec<&Member> {
-    let members = w.members().filter(|_| is_full(w)).unwrap_or_default();
+    let members = w.members().filter(|_| w.etcd.is_full()).unwrap_or_default();
     members.iter().filter(|member| no_space::is_busy(w, member)).collect()
-}
-
-fn is_full(w: &World) -> bool {
-    let mut alarms = w.etcd.alarms.known().into_iter().flatten();
-    alarms.any(|alarm| alarm.kind == AlarmKind::NoSpace && alarm.fenced_by().is_none())
 }
 
 #[cfg(test)]
