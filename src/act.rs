@@ -58,6 +58,7 @@ pub use fence::set as set_fence;
 pub(crate) use files::write_settings;
 pub use first_answer::first_answer;
 pub(crate) use membership::move_leadership_from;
+pub(crate) use no_space::count_freed_pages;
 pub use owner::delete_keys;
 pub use pause::{lock_for_pause, pause};
 pub(crate) use recovery::Rebuild;

@@ -36,16 +36,20 @@ pub(super) async fn compact(world: &World) -> Result<(), StepError> {
     Ok(compacted.map(drop)?)
 }
 
-/// etcd counts the pages that a compaction has freed only after later commits. A change of the alarms causes a commit
-/// even in a full database, and touches no key.
 pub(super) async fn measure(world: &World) -> Result<(), StepError> {
     let client = own(world).await?;
     space_is_freed_inside(&client).await?;
+    count_freed_pages(&client).await
+}
+
+/// etcd counts the pages that a compaction has freed only after later commits. A change of the alarms causes a commit
+/// on every member even in a full database, and touches no key. Returns [`StepError::Retry`] unless the database is full.
+pub(crate) async fn count_freed_pages(client: &Client) -> Result<(), StepError> {
     for _ in 0..COMMITS_TO_FREE_PAGES {
-        confirm_alarms(&client).await?;
+        confirm_alarms(client).await?;
         client.raise(&EXTRA_ALARM).await?;
         client.disarm(&EXTRA_ALARM).await?;
-        space_is_freed_inside(&client).await?;
+        space_is_freed_inside(client).await?;
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ use super::defrag::rolling::{Rolling, targets};
 use super::report::{Report, Results};
 use super::{checkup, compact, usage};
 use crate::act::maintenance::{USAGE_TIMEOUT, prove_writes, space_is_freed_inside};
+use crate::act::{self, StepError};
 use crate::observe::Local;
 
 pub(super) async fn run(world: &World, look: &Local, tools: &Tools) -> Result<Report> {
@@ -85,6 +86,11 @@ async fn under_lock(
     let (compacted, warning) = compact::once_recorded(cluster, None, true, tools).await?;
     for member in targets(&rolling.observe_when_idle().await)?.members {
         space_is_freed_inside(&cluster.client_of(member)?).await?;
+    }
+    // The checks for disk space would otherwise see the size from before the compaction.
+    match act::count_freed_pages(&cluster.client).await {
+        Ok(()) | Err(StepError::Retry(_)) => {}
+        Err(why) => bail!("cannot measure the compacted database: {why}; run the action again"),
     }
     let Report { mut results, failure } = rolling.run(exclusive).await;
     results.insert("revision".to_owned(), compacted.revision.to_string());

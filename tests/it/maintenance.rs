@@ -100,7 +100,15 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
     }
     assert_as_documented(&model, "etcd/1", "A full database");
 
+    // These disks have room for a copy of the data only after the compaction.
+    for unit in ["etcd/1", "etcd/2"] {
+        model.run(&["lab", "fill-disk", unit, "--free", "40000"]);
+    }
+    model.check_all().wait_idle("etcd");
     let results = model.run_action("etcd/1", &["maintain"]);
+    for unit in ["etcd/1", "etcd/2"] {
+        model.run(&["lab", "free-disk", unit]);
+    }
     assert!(results["disarmed"].as_str().unwrap().contains("NOSPACE on member "), "{results}");
     assert!(results["advice"].as_str().unwrap().contains("auto_compaction_retention"), "{results}");
     assert!(results["usage"]["most-revised-keys"].as_str().unwrap().starts_with("key: 1"), "{results}");
@@ -109,7 +117,8 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
         let size = |key: &str| results["members"][name][key].as_str().unwrap().parse::<u64>().unwrap();
         assert!(size("after-bytes") < size("before-bytes") / 2, "{results}");
     }
-    assert_eq!(model.shown("etcd/1"), "active Healthy with 3 known peers");
+    let status = model.shown("etcd/1");
+    assert!(status.starts_with("active Healthy with 3 known peers"), "{status}");
     assert_eq!(model.run_action("etcd/2", &["alarm-list"])["alarms"], "none");
     model.etcdctl("etcd/2", "put key small");
     assert_eq!(model.run_action("etcd/0", &["maintain"])["disarmed"], "none");

@@ -109,12 +109,12 @@ impl<'a> Rolling<'a> {
             };
             visited.insert(member.id);
             let name = unit_or_name(&now, member);
-            if let Some(why) = why_no_space(&now, member) {
+            let status = self.cluster.client_of(member)?.status().await;
+            let status = status.with_context(|| format!("cannot read the status of {name}"))?;
+            if let Some(why) = why_no_space(&now, &status) {
                 refusals.push(format!("cannot defragment {name}: {why}"));
                 continue;
             }
-            let status = self.cluster.client_of(member)?.status().await;
-            let status = status.with_context(|| format!("cannot read the status of {name}"))?;
             let lock = lock_database(self.cluster, &name, &status).await?;
             let outcome = async {
                 exclusive.check(self.cluster).await?;
@@ -128,7 +128,7 @@ impl<'a> Rolling<'a> {
             release(lock).await;
             outcome?;
         }
-        ensure!(refusals.is_empty(), refusals.join("\n"));
+        ensure!(refusals.is_empty(), refusals.join(". "));
         Ok(())
     }
 
@@ -156,13 +156,14 @@ pub(in crate::actions) fn targets(world: &World) -> Result<Targets<'_>> {
 }
 
 /// Only this unit's own disk can be measured now.
-fn why_no_space(world: &World, member: &Member) -> Option<String> {
-    if let Some(own) = world.own_status().filter(|own| own.member == member.id) {
+fn why_no_space(world: &World, status: &MemberStatus) -> Option<String> {
+    if world.own_status().is_some_and(|own| own.member == status.member) {
         let data = Path::new(&world.host.disk.place.data);
-        return act::why_no_room_to_defragment(room::DEFRAGMENTATION_SPARE_BYTES, data, own);
+        return act::why_no_room_to_defragment(room::DEFRAGMENTATION_SPARE_BYTES, data, status);
     }
     let why = "that unit has reported too little free disk space; free some, and run the action on that unit";
-    defragmentation::lacks_disk_space(world, member.id).then(|| why.to_owned())
+    let limit = defragmentation::disk_limit_bytes(world, status.member)?;
+    (status.db_in_use_bytes.unsigned_abs() > limit).then(|| why.to_owned())
 }
 
 /// Waits for a snapshot of this member to end. A full database grants no lock, but has no writes to hold up.

@@ -38,8 +38,8 @@ pub struct UnitRecord {
     pub version: Option<Version>,
     /// `quota-backend-bytes` of the running server; 0: etcd's default.
     pub quota: Option<i64>,
-    /// `lacks-defrag-space`: its disk has no space for the copy that a defragmentation writes.
-    pub lacks_defrag_space: bool,
+    /// `lacks-defrag-space`: its disk has no space for the copy that a defragmentation writes, only for this many bytes.
+    pub defrag_limit_bytes: Option<u64>,
     /// `set-by-hand`: the settings that it has kept from the earlier charm's file, as JSON.
     pub set_by_hand: Option<String>,
     /// `v2-store`: whether it serves the old store.
@@ -138,7 +138,7 @@ impl UnitRecord {
             cluster: text("cluster-id").and_then(|id| id.parse().ok()),
             version: text("etcd-version").and_then(|version| version.parse().ok()),
             quota: text("quota-backend-bytes").and_then(|quota| quota.parse().ok()),
-            lacks_defrag_space: text("lacks-defrag-space").is_some(),
+            defrag_limit_bytes: text("lacks-defrag-space").map(|bytes| bytes.parse().unwrap_or(0)),
             set_by_hand: text("set-by-hand"),
             serves_v2: text("v2-store").is_some(),
             prepared_for: text("prepared-for").and_then(|minor| minor.parse().ok()),
@@ -195,7 +195,7 @@ impl UnitRecord {
             ("member-id".to_owned(), self.member.map(|id| id.to_string())),
             ("cluster-id".to_owned(), self.cluster.map(|id| id.to_string())),
             ("etcd-version".to_owned(), self.version.as_ref().map(ToString::to_string)),
-            ("lacks-defrag-space".to_owned(), self.lacks_defrag_space.then(|| "yes".to_owned())),
+            ("lacks-defrag-space".to_owned(), self.defrag_limit_bytes.map(|bytes| bytes.to_string())),
             ("quota-backend-bytes".to_owned(), self.quota.map(|quota| quota.to_string())),
             ("set-by-hand".to_owned(), self.set_by_hand.clone()),
             ("v2-store".to_owned(), self.serves_v2.then(|| "served".to_owned())),
@@ -327,7 +327,7 @@ mod tests {
             cluster: "cdf818194e3a8c32".parse().ok(),
             version: "3.5.16".parse().ok(),
             quota: Some(8 << 30),
-            lacks_defrag_space: true,
+            defrag_limit_bytes: Some(1 << 20),
             set_by_hand: Some(r#"{"max-wals":9}"#.into()),
             serves_v2: true,
             zone: Some("zone-a".into()),

@@ -259,7 +259,7 @@ fn own_record(w: &World) -> UnitRecord {
         cluster: Some(status.cluster),
         version: Some(status.version.clone()),
         quota: quota_restart::quota(w),
-        lacks_defrag_space: defragmentation::lacks_disk_space(w, status.member),
+        defrag_limit_bytes: defragmentation::disk_limit_bytes(w, status.member),
         set_by_hand: ByHand::found(w).line(),
         serves_v2: w.etcd.v2_store != V2Store::Off,
         prepared_for: v2_cleanup::ready_for(w),

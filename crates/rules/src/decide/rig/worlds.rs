@@ -341,7 +341,7 @@ pub fn peer_of(unit: &etcd_charm_ports::juju::UnitName) -> Peer {
             inquiry: None,
             sees_quorum: false,
             sees_future_ca: false,
-            lacks_defrag_space: false,
+            defrag_limit_bytes: None,
             is_data_lost: false,
             fails_startup_check: false,
             divergence: None,

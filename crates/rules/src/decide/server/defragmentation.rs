@@ -104,18 +104,22 @@ pub fn on_request(w: &World) -> Result<Step, String> {
     Ok(Step::Defragment)
 }
 
-/// Whether a defragmentation could fill this member's disk, which crashes etcd. For another unit's member, this is what
-/// that unit has published.
-pub fn lacks_disk_space(w: &World, member: MemberId) -> bool {
+/// `None` if this member's disk has room for a defragmentation. Otherwise the most data in use that it has room for,
+/// which a compaction may reach. For another unit's member, this is what that unit has published.
+pub fn disk_limit_bytes(w: &World, member: MemberId) -> Option<u64> {
     let Some(own) = w.own_status().filter(|own| own.member == member) else {
-        return w
-            .peers
-            .all()
-            .any(|peer| peer.record.member == Some(member) && peer.record.lacks_defrag_space);
+        return w.peers.all().find(|peer| peer.record.member == Some(member))?.record.defrag_limit_bytes;
     };
-    let needed = own.db_in_use_bytes.unsigned_abs() + room::DEFRAGMENTATION_SPARE_BYTES;
     let disk = &w.host.disk;
-    disk.room.free.known().is_none_or(|free| room::shortage(&disk.place.data, needed, *free).is_some())
+    let fits = |bytes: &u64| {
+        let needed = bytes + room::DEFRAGMENTATION_SPARE_BYTES;
+        disk.room.free.known().is_some_and(|free| room::shortage(&disk.place.data, needed, *free).is_none())
+    };
+    if fits(&own.db_in_use_bytes.unsigned_abs()) {
+        return None;
+    }
+    // Each change wakes the other units, so the limit is a power of two from 1 MiB to 1 TiB.
+    Some((20..=40).map(|exponent| 1 << exponent).take_while(fits).last().unwrap_or(0))
 }
 
 fn is_calm(w: &World) -> bool {
@@ -170,7 +174,7 @@ mod tests {
     use crate::decide::reports::publication::publication;
     use crate::decide::rig::worlds::{free, member, settled, three};
     use crate::options::Calendar;
-    use crate::world::{Health, Reading};
+    use crate::world::{Health, OwnServer, Reading};
 
     /// The first member is the raft leader, and it is 03:33.
     fn fragmented(own: u32, members: &[etcd_charm_ports::etcd::Member]) -> World {
@@ -269,14 +273,18 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_publishes_a_lack_of_disk_space_but_not_the_amount() {
+    fn a_unit_publishes_a_lack_of_disk_space_but_not_the_exact_amount() {
         let published = |free_mib: u64| {
             let mut w = settled(1, &three());
             w.host.disk.room.free = free(free_mib << 20);
+            let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!("the server is down") };
+            own.db_in_use_bytes = 2000 << 20;
             publication(&w, "token").unit.remove(0).1
         };
-        assert!(!published(33).contains_key("lacks-defrag-space"));
-        assert_eq!(published(32)["lacks-defrag-space"].as_deref(), Some("yes"));
+        assert!(!published(2033).contains_key("lacks-defrag-space"));
+        assert_eq!(published(2031)["lacks-defrag-space"].as_deref(), Some("1073741824"));
+        assert_eq!(published(2031), published(1100));
+        assert_eq!(published(32)["lacks-defrag-space"].as_deref(), Some("0"));
         assert_eq!(published(32), published(5));
     }
 

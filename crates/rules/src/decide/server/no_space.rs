@@ -6,7 +6,7 @@
 
 use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, PortAnswer, quota_bytes};
 
-use super::defragmentation::lacks_disk_space;
+use super::defragmentation::disk_limit_bytes;
 use crate::decide::{Next, wording};
 use crate::reason::{HealthReason, Reason, StepReason, Warning};
 use crate::step::{Step, StepKind};
@@ -150,7 +150,7 @@ fn is_recovering(w: &World) -> bool {
         && fits(own.db_in_use_bytes.unsigned_abs(), quota)
         && failure(w).is_none()
         && !is_recent(w, w.host.member.no_space.disarmed_s)
-        && !oversized_members(w, full, quota).into_iter().any(|member| lacks_disk_space(w, member))
+        && !oversized_members(w, full, quota).into_iter().any(|member| disk_limit_bytes(w, member).is_some())
 }
 
 fn why_no_recovery(w: &World) -> Option<&'static str> {

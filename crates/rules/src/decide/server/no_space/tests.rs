@@ -155,7 +155,7 @@ fn the_status_says_that_a_recovery_is_under_way_unless_something_prevents_it() {
         |w| fill_database(w, 2048, 2000),
         |w| w.host.member.no_space.defragmented_s = Some(w.now_s),
         |w| w.attempts.failed.extend([(StepKind::MeasureFullDatabase, "timed out".into())]),
-        |w| w.peers.units.values_mut().next().unwrap().record.lacks_defrag_space = true,
+        |w| w.peers.units.values_mut().next().unwrap().record.defrag_limit_bytes = Some(0),
     ];
     for (at, obstacle) in obstacles.iter().enumerate() {
         let mut w = w.clone();
