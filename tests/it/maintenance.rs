@@ -147,7 +147,7 @@ fn what_fills_the_database_is_named(model: &Model) {
         results = model.run_action("etcd/0", &["maintain"]);
     }
     assert!(results["advice"].as_str().unwrap().starts_with("live keys use"), "{results}");
-    assert!(results["largest-prefixes"].as_str().unwrap().contains("/registry/scans/: 13."), "{results}");
+    assert!(results["largest-prefixes"].as_str().unwrap().contains("/registry/scans/: 13 MiB"), "{results}");
     model.etcdctl("etcd/0", "del --prefix /registry/scans/");
     model.etcdctl("etcd/0", "put after deletion");
     assert!(model.run_action("etcd/0", &["maintain"])["largest-prefixes"].is_null());
