@@ -59,7 +59,7 @@ mod long {
     fn an_upgrade_that_has_reached_only_one_unit_is_called_off() {
         let model = Model::with_cluster(OLD, 2);
         let writer = Writer::deploy(&model);
-        for [old, new] in crate::UPGRADE_PATH.array_windows() {
+        for (old, new) in crate::UPGRADE_PATH.iter().zip(&crate::UPGRADE_PATH[1..]) {
             move_to(&model, old);
             model.shell("etcd/1", NO_STORE);
             model.configure(&format!("channel={new}"));
