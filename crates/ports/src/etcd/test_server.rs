@@ -218,6 +218,15 @@ impl Server {
         self
     }
 
+    /// A new cluster serves requests before it has decided on its version.
+    async fn await_cluster_version(&self) {
+        let deadline = Instant::now() + PATIENCE;
+        while !self.log().contains("enabled capabilities for version") {
+            assert!(Instant::now() < deadline, "etcd has no cluster version:\n{}", self.log());
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
     /// Waits until the server responds or exits, and then stops it. Returns its log if it has exited by itself.
     pub async fn log_of_failed_start(mut self, patience: Duration) -> Option<String> {
         let has_exited = tokio::select! {
@@ -337,15 +346,18 @@ pub async fn join(
     let first = &servers[0].client;
     let peer_url = wanted.initial_advertise_peer_urls[0].clone();
     let id = add_learner(first, &peer_url).await;
-    // A new server exits if the member that it asks has not applied its addition yet.
+    // A new server exits if the member that it asks has not applied its addition yet, or has no cluster version.
     for server in servers {
         eventually(|| server.client.confirm_quorum()).await.unwrap();
+        server.await_cluster_version().await;
     }
     let mut wanted = Settings { initial_cluster_state: ClusterState::Existing, ..wanted };
     let others = servers.iter().map(|server| (server.settings.name.clone(), server.peer_url().to_owned()));
     wanted.initial_cluster.extend(others);
     let server = Server::start(binaries, wanted, pki);
-    eventually(|| server.client.status()).await.unwrap();
+    if let Err(error) = eventually(|| server.client.status()).await {
+        panic!("etcd {} has not joined: {error}\n{}", binaries.version, server.log());
+    }
     if vote {
         made(eventually(|| first.promote(id)).await, |error| matches!(error, Error::NotALearner));
         eventually(|| server.client.confirm_quorum()).await.unwrap();

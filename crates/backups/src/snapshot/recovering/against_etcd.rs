@@ -15,9 +15,8 @@ use super::*;
 const RAISED: i64 = 1_800_000_000_000_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-async fn pair(binaries: &Binaries, pki: &Pki, snapshot_count: u64) -> [Server; 2] {
-    let first =
-        Settings { election_timeout_ms: 2000, snapshot_count, enable_v2: true, ..settings("etcd0", pki) };
+async fn pair(binaries: &Binaries, pki: &Pki) -> [Server; 2] {
+    let first = Settings { election_timeout_ms: 2000, enable_v2: true, ..settings("etcd0", pki) };
     let first = Server::start(binaries, first, pki).serving().await;
     let second = join(binaries, pki, std::slice::from_ref(&first), settings("etcd1", pki), true).await;
     [first, second]
@@ -74,8 +73,10 @@ async fn killed_everywhere(binaries: &Binaries, data: &Path, settings: &Settings
 fn neither_a_learner_nor_alarms_nor_users_prevent_a_recovery() {
     on_every_version(async |binaries| {
         let pki = Pki::new();
-        let [mut survivor, mut lost] = pair(&binaries, &pki, 2).await;
-        let client = survivor.client.clone();
+        let [mut survivor, mut lost] = pair(&binaries, &pki).await;
+        // Frequent raft snapshots begin after the join, because etcd can crash if it receives one while it starts.
+        survivor.restart_with(&binaries, |settings| settings.snapshot_count = 2).await;
+        let client = survivor.fresh_client(&pki);
         let learner = free_url();
         let data = PathBuf::from(&survivor.settings.data_dir);
         etcd_charm_ports::etcd::test_server::add_learner(&client, &learner).await;
@@ -110,7 +111,7 @@ mod slow {
         on_every_version(async |binaries| {
             let pki = Pki::new();
             let home = tempfile::tempdir().unwrap();
-            let [mut survivor, mut lost] = pair(&binaries, &pki, 10_000).await;
+            let [mut survivor, mut lost] = pair(&binaries, &pki).await;
             if binaries.has_v2() {
                 survivor.v2(&binaries, &["set", "/old", "key"]).await;
             }
