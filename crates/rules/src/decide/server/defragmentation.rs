@@ -108,7 +108,8 @@ pub fn on_request(w: &World) -> Result<Step, String> {
 /// which a compaction may reach. For another unit's member, this is what that unit has published.
 pub fn disk_limit_bytes(w: &World, member: MemberId) -> Option<u64> {
     let Some(own) = w.own_status().filter(|own| own.member == member) else {
-        return w.peers.all().find(|peer| peer.record.member == Some(member))?.record.defrag_limit_bytes;
+        let peers = w.peers.all().filter(|peer| peer.record.member == Some(member));
+        return peers.filter_map(|peer| peer.record.defrag_limit_bytes).min();
     };
     let disk = &w.host.disk;
     let fits = |bytes: &u64| {
