@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::pages::{self, Page, Role, Start, Step, output};
-use crate::sim::{Kind, Model, given, wait_until};
+use crate::sim::{Kind, Model, given, given_in, wait_until};
 use crate::{OLD, PRESENT};
 use crate::{migrating, sources, taking_over};
 
@@ -240,7 +240,7 @@ impl Reader {
         fs::write(&make, MAKE).unwrap();
         fs::set_permissions(&make, fs::Permissions::from_mode(0o755)).unwrap();
         symlink(given("ETCD_CHARM"), home.path().join("etcd_amd64.charm")).unwrap();
-        symlink(given("JUJU_SIM_SNAPS").join("etcd/3.5/stable.snap"), home.path().join("etcd.snap")).unwrap();
+        symlink(given_in("JUJU_SIM_SNAPS", "etcd/3.5/stable.snap"), home.path().join("etcd.snap")).unwrap();
         if start == Start::PlainEtcd {
             plain_etcd::start(&model, &home.path().join("bin"));
         }

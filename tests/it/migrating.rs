@@ -1,6 +1,6 @@
 //! From Debian's real etcd package to the snap.
 
-use crate::sim::{Active, Kind, Model, given, ids_in, wait_until};
+use crate::sim::{Active, Kind, Model, given_in, ids_in, wait_until};
 use crate::sources::{broken_snap, folder};
 use crate::{OLD, PRESENT, on_kinds};
 
@@ -16,7 +16,7 @@ pub fn with_package(kind: Kind) -> Model {
     // Invalid options keep the charm from installing anything until the package is there.
     model.deploy_etcd_with(1, &["--config", "bin-source=/none"]);
     model.wait_all_blocked("source-sum: required with bin-source");
-    let packages = given("ETCD_PACKAGES").join("3.4").display().to_string();
+    let packages = given_in("ETCD_PACKAGES", "3.4").display().to_string();
     model.run(&["scp", "-r", &packages, "etcd/0:/srv/"]);
     // Light machines inherit the host's accounts, and the package gives its data directory only to an account that it creates.
     model.shell("etcd/0", "if getent passwd etcd; then userdel etcd; fi");
@@ -166,7 +166,7 @@ fn with_package_cluster() -> Model {
     model.deploy_etcd_with(3, &["--config", "bin-source=/none"]);
     model.integrate("etcd", "easyrsa");
     model.wait_all_blocked("source-sum: required with bin-source");
-    let packages = given("ETCD_PACKAGES").join("3.4").display().to_string();
+    let packages = given_in("ETCD_PACKAGES", "3.4").display().to_string();
     for unit in UNITS {
         model.run(&["scp", "-r", &packages, &format!("{unit}:/srv/")]);
     }
@@ -243,7 +243,7 @@ mod long {
         model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
         model.settle(1);
         model.etcdctl("etcd/0", "put kept yes");
-        let packages = given("ETCD_PACKAGES").join("3.4").display().to_string();
+        let packages = given_in("ETCD_PACKAGES", "3.4").display().to_string();
         model.run(&["scp", "-r", &packages, "etcd/0:/srv/"]);
         model.shell("etcd/0", &format!("systemctl stop snap.etcd.etcd; {INSTALL}"));
         model.check_all().wait_all_blocked("remove the package: ");

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::sim::{Blocked, Kind, Model, RESTART_MS, Writer, given, wait_until};
+use crate::sim::{Blocked, Kind, Model, RESTART_MS, Writer, given_in, wait_until};
 use crate::sources::{broken_snap, folder};
 use crate::upgrading::{ENDS, store_with_a_broken_version, version, with_a_consumer};
 use crate::walking::assert_on;
@@ -31,7 +31,7 @@ fn store() -> tempfile::TempDir {
     std::fs::rename(tracks.join("stable.snap"), tracks.join("beta.snap")).unwrap();
     std::fs::write(tracks.join("beta.revision"), "30520").unwrap();
     for name in ["stable.snap", "stable.revision"] {
-        std::fs::copy(given("JUJU_SIM_SNAPS").join("etcd/3.5").join(name), tracks.join(name)).unwrap();
+        std::fs::copy(given_in("JUJU_SIM_SNAPS", "etcd/3.5").join(name), tracks.join(name)).unwrap();
     }
     store
 }
@@ -135,7 +135,7 @@ mod long {
     #[test]
     fn newer_attached_snaps_reach_all_units_by_the_same_action() {
         let snap = |channel: &str| {
-            let path = given("JUJU_SIM_SNAPS").join(format!("etcd/{channel}.snap"));
+            let path = given_in("JUJU_SIM_SNAPS", &format!("etcd/{channel}.snap"));
             format!("etcd={}", path.display())
         };
         let model = Model::new(OLD);

@@ -8,7 +8,7 @@ use flate2::write::GzEncoder;
 
 use ring::digest::{SHA256, digest};
 
-use crate::sim::{Model, Writer, given, run_script, wait_until};
+use crate::sim::{Model, Writer, given_in, run_script, wait_until};
 use crate::{OLD, PRESENT};
 
 /// Replaces the directory `top` with a tarball of it; returns its name and SHA-256. Compressing it would take
@@ -25,7 +25,7 @@ fn pack(folder: &Path, top: &str) -> (String, String) {
 /// A tarball in upstream's layout, with the real programs and a note; returns its name and SHA-256.
 pub fn release(track: &str, note: &str, folder: &Path) -> (String, String) {
     let top = format!("etcd-v{track}-{note}");
-    let binaries = given("ETCD_BINARIES").join(track).display().to_string();
+    let binaries = given_in("ETCD_BINARIES", track).display().to_string();
     run_script(folder, "mkdir $1; cp $2/* $1; echo $3 > $1/README", &[&top, &binaries, note]);
     pack(folder, &top)
 }
@@ -36,7 +36,7 @@ pub fn upstream(channel: &str, folder: &Path) -> (String, String) {
         top=etcd-v$(snap/bin/etcd --version | sed -n 's/^etcd Version: //p')-linux-amd64; mkdir $top
         for program in etcd etcdctl etcdutl; do mv snap/bin/$program $top; done
         rm -r snap; echo $top";
-    let snap = given("JUJU_SIM_SNAPS").join(format!("etcd/{channel}.snap")).display().to_string();
+    let snap = given_in("JUJU_SIM_SNAPS", &format!("etcd/{channel}.snap")).display().to_string();
     let (name, sum) = pack(folder, run_script(folder, script, &[&snap]).trim());
     run_script(folder, "echo \"$1  $2\" >> SHA256SUMS", &[&sum, &name]);
     (name, sum)
@@ -79,7 +79,7 @@ fn running(model: &Model, unit: &str) -> String {
 fn broken_release(folder: &Path) -> (String, String) {
     let script = "mkdir broken; cp $1/etcdctl broken; cd broken
         printf '#!/bin/sh\\ncase $* in *version*) echo etcd Version: 3.5.99;; *) exit 1;; esac\\n' > etcd; chmod 755 etcd";
-    let binaries = given("ETCD_BINARIES").join("3.5").display().to_string();
+    let binaries = given_in("ETCD_BINARIES", "3.5").display().to_string();
     run_script(folder, script, &[&binaries]);
     pack(folder, "broken")
 }
@@ -133,7 +133,7 @@ fn the_attached_snap_replaces_the_installed_one() {
     model.etcdctl("etcd/0", "put more here");
 
     let snap =
-        |track: &str| given("JUJU_SIM_SNAPS").join(format!("etcd/{track}/stable.snap")).display().to_string();
+        |track: &str| given_in("JUJU_SIM_SNAPS", &format!("etcd/{track}/stable.snap")).display().to_string();
     attach(&snap("3.5"));
     let results = model.run_action("etcd/0", &["install"]);
     assert!(results["version"].as_str().unwrap().starts_with("3.5."), "{results}");

@@ -2,7 +2,7 @@
 //! consumer in another model, an operator who skips a hook.
 
 use crate::PRESENT;
-use crate::sim::{Model, given, run_script};
+use crate::sim::{Model, given_in, run_script};
 use crate::sources::{bring, folder, options, pid, release, set};
 
 /// One unit that needs no other application.
@@ -16,7 +16,7 @@ fn without_a_store_the_status_names_each_snap_that_snapd_lacks() {
             mksquashfs s ${snap%:*}.snap -quiet -no-progress -no-xattrs; done";
     run_script(folder.path(), script, &[]);
     let model = Model::with_store(PRESENT, folder.path().to_owned());
-    let etcd = format!("etcd={}", given("JUJU_SIM_SNAPS").join("etcd/3.5/stable.snap").display());
+    let etcd = format!("etcd={}", given_in("JUJU_SIM_SNAPS", "etcd/3.5/stable.snap").display());
     model.deploy_etcd_with(1, &[&ALONE[..], &["--resource", &etcd]].concat());
     model.wait_all_blocked(
         "run snap download core18 on a machine that can reach a snap store, then run juju attach-resource etcd core=./core18_",

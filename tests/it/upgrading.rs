@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::OLD;
-use crate::sim::{Blocked, Kind, Model, RESTART_MS, Writer, given, run_script};
+use crate::sim::{Blocked, Kind, Model, RESTART_MS, Writer, given, given_in, run_script};
 use crate::storage::settle_there;
 
 /// A server that exits at once.
@@ -37,7 +37,7 @@ pub fn store_with_a_broken_version(store: &Path, server: &str) {
 /// Publishes a fixed version in the store.
 fn mend(store: &Path) {
     for name in ["stable.snap", "stable.revision"] {
-        let good = given("JUJU_SIM_SNAPS").join("etcd/3.5").join(name);
+        let good = given_in("JUJU_SIM_SNAPS", "etcd/3.5").join(name);
         std::fs::copy(good, store.join("etcd/3.5").join(name)).unwrap();
     }
 }

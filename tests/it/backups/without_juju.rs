@@ -57,7 +57,7 @@ pub fn read_only_keys(model: &Model) -> String {
 mod long {
     use super::*;
     use crate::backups::cluster;
-    use crate::sim::{Kind, given, run_script};
+    use crate::sim::{Kind, given_in, run_script};
 
     #[test]
     fn a_directory_is_restored_to_a_time_on_every_version() {
@@ -65,7 +65,7 @@ mod long {
             let home = tempfile::tempdir().unwrap();
             let moment = leave_a_store(kind, home.path());
             std::fs::write(home.path().join("script"), SCRIPT).unwrap();
-            let programs = given("ETCD_BINARIES").join(kind.channel.trim_end_matches("/stable"));
+            let programs = given_in("ETCD_BINARIES", kind.channel.trim_end_matches("/stable"));
             let line = format!(
                 "tar -xf left.tar && cp {}/etcd* . && chown -R 65534 . && unshare --net sh -c 'ip link set lo up && \
                  {AS_NOBODY} PATH=$PWD:/usr/bin:/bin bash script $PWD/b --identity $PWD/key --time {}'",

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::read_in_turn;
 use crate::pages;
-use crate::sim::{DATA, Model, given, wait_until};
+use crate::sim::{DATA, Model, given_in, wait_until};
 
 pub const PAGE: &str = "docs/how-to/migrate-an-existing-cluster.md";
 /// Its charm is not related to anything, and only provides a machine.
@@ -22,7 +22,7 @@ pub fn start(model: &Model, bin: &Path) {
     model.wait_all_idle();
     model.shell(UNIT, &format!("mkdir -p {DATA}"));
     for program in ["etcd", "etcdctl"] {
-        let path = given("ETCD_BINARIES").join("3.5").join(program);
+        let path = given_in("ETCD_BINARIES", "3.5").join(program);
         model.run(&["scp", &path.display().to_string(), &format!("{UNIT}:{DATA}/")]);
     }
     let start = format!(
