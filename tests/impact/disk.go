@@ -31,6 +31,9 @@ type disk struct {
 
 // serveDisk prints an empty line once the file is mounted, and returns when it has been unmounted.
 func serveDisk(path, switchFile string) {
+	// A real disk does not wait for a processor, so this session must rank above those of the machines. A kernel
+	// without this file schedules by the nice value, which the losetup script sets.
+	_ = os.WriteFile("/proc/self/autogroup", []byte("-20"), 0)
 	root := &disk{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(),
 		data:          must(os.OpenFile(path, os.O_RDWR, 0)),

@@ -64,7 +64,6 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
         model.run(&["run", "etcd/0", "etcd/1", "etcd/2", "defrag", "local=true", "--wait=30m"]);
     });
     assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
-    bench.measure("idle", || std::thread::sleep(IDLE_TIME));
 
     let unit = leader();
     let checkup = || assert_eq!(model.run_action(&unit, &["checkup"])["checks"]["same-data"], "ok");
@@ -111,6 +110,7 @@ impl<'a> Bench<'a> {
 
     fn compare_defragmentations(&mut self, run: usize) -> Defragmentations {
         let model = self.model;
+        self.measure(&format!("idle, run {run}"), || std::thread::sleep(IDLE_TIME));
         let scheduled =
             self.measure(&format!("`defrag_window`, run {run}"), || defragment_on_schedule(model));
         assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
