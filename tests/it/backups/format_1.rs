@@ -1,4 +1,4 @@
-//! Stores that the release 3fce321 has written.
+//! Stores that the release 0.2.0 has written.
 
 use super::truth::{UNIT, await_health, checked, store, with_share};
 use super::{put, text};

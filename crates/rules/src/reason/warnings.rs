@@ -242,7 +242,7 @@ reasons! {
         flags: EndsByHook,
         meaning: "etcd logs at debug level, although `etcd_settings` specifies another level.",
         remedy: "Reset `debug` when you no longer need it.";
-    Untested { minor: Minor = "3.8" }
+    Untested { minor: Minor = "4.0" }
         Active: "this charm is not tested with etcd {minor}: refresh the charm",
         flags: EndsByHook,
         meaning: "etcd is healthy, but its minor version is newer than any that this charm is tested with. The \

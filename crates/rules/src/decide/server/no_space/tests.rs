@@ -135,7 +135,7 @@ fn the_status_says_why_the_alarm_remains() {
     let mut w = full(2, 2000);
     w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("Sun 12:00");
     let shown = |w: &World| Reason::from(status(w)).to_string();
-    assert!(shown(&w).ends_with("run the maintain action"));
+    assert_eq!(status(&w), HealthReason::NoSpace);
     w.host.member.no_space.compacted_s = Some(w.now_s);
     assert!(shown(&w).ends_with("too much data remains after a compaction"));
     w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes = Reading::Known(false);
