@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use self::client_view::ClientView;
 use crate::certificates::SHORT_DELAY;
-use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, given, given_in, test_charm, wait_until};
+use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, given, test_charm, wait_until};
 use crate::{OLD, OLD_ETCD, PRESENT, on_kinds};
 
 const COMMON: &str = "/var/snap/etcd/common";
@@ -172,7 +172,7 @@ pub fn with_earlier_charm(kind: Kind, units: usize) -> Model {
 
 pub fn deploy_earlier_charm(model: &Model, kind: Kind, units: usize) {
     model.deploy_easyrsa();
-    let charm = given_in("TEST_CHARMS", "earlier-etcd.charm").display().to_string();
+    let charm = test_charm("earlier-etcd");
     let count = units.to_string();
     let mut arguments = vec!["deploy", &charm, "etcd", "-n", &count];
     let channel = format!("channel={}", kind.channel);
