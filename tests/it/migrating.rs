@@ -204,7 +204,7 @@ mod long {
         let order = ["snap-upgrade", "backup=false"];
         model.shell("etcd/2", "systemctl stop etcd");
         let failure = model.failing_action("etcd/0", &order);
-        assert!(failure.contains("was not migrated: etcd2 is not healthy: "), "{failure}");
+        assert!(failure.contains("was not migrated: etcd/2 is not healthy: "), "{failure}");
         assert!(failure.contains("or save a snapshot with the package's etcdctl"), "{failure}");
         model.shell("etcd/2", "systemctl start etcd");
         // No rename leaves a mount, even of the same disk.

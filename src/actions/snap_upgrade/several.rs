@@ -11,6 +11,7 @@ use etcd_charm_ports::paths::DATA;
 use etcd_charm_ports::process::Run;
 use etcd_charm_ports::tls::Bundle;
 use etcd_charm_rules::decide::server::ports;
+use etcd_charm_rules::world::naming::unit_or_name;
 use etcd_charm_rules::world::{AuthorityReply, Data, World};
 
 use super::disks;
@@ -84,10 +85,11 @@ fn fits(world: &World, surveyed: &[Surveyed]) -> Result<()> {
         let name = &member.name;
         let is_expected = world.peers.expected.iter().flatten().any(|unit| unit.member_name() == *name);
         ensure!(is_expected, "member {} ({name}) is not a unit of this application", member.id);
-        let status = status.as_ref().map_err(|why| anyhow!("{name} is not healthy: {why}"))?;
+        let unit = unit_or_name(world, member);
+        let status = status.as_ref().map_err(|why| anyhow!("{unit} is not healthy: {why}"))?;
         ensure!(
             !status.learner && status.raft_leader.is_some(),
-            "{name} is not healthy: it is a learner or sees no raft leader"
+            "{unit} is not healthy: it is a learner or sees no raft leader"
         );
     }
     let own = world.member_name();
