@@ -301,6 +301,8 @@ fn a_member_that_cannot_be_defragmented_is_not_restarted(model: &Model) {
     let fill =
         "head -c 1000000 /dev/zero | tr '\\0' x > /tmp/value; for n in $(seq 8); do put /large/$n; done";
     model.shell("etcd/2", &format!("{ETCDCTL}\n{PUT}; {fill}"));
+    // etcd writes to its database in batches, so the last values would still use up disk space. A snapshot ends the batch.
+    model.run_action("etcd/2", &["snapshot"]);
     model.run(&["lab", "fill-disk", "etcd/2", "--free", "134000"]);
     let server = model.server_pid("etcd/2");
     let message = model.failing_action("etcd/2", &["restart", "defrag=true"]);
