@@ -193,6 +193,8 @@ build() {
         die "cannot build etcd $track: see go's message above"
     mv "$programs/server" "$programs/etcd"
     version=$(etcd_version "$programs/etcd") || die "cannot run etcd $track, which was just built"
+    [[ $version == "$track".* ]] ||
+        die "scripts/etcd/$track builds etcd $version: pin all $module modules in its go.mod to a $track release"
     publish "$channel" "$programs" "$version" "$recipe" "built from its Go modules"
 }
 
