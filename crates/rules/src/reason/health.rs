@@ -149,7 +149,7 @@ reasons! {
             cannot discard a write that was acknowledged in the meantime.",
         remedy: "No action is needed. If the action was killed, that unit's next hook will finish the \
             restore or roll it back. If that unit's machine is lost, run `alarm-disarm` to let the cluster \
-            serve its previous data again.";
+            serve its previous data again. If the quorum is lost too, run `recover-quorum` first.";
     RestoreInterrupted { why: String, kept: String }
         Blocked: "A restore was interrupted and the previous data cannot be put back: {why}; check the disk \
             and the next hook will retry; the previous data is in {kept}",

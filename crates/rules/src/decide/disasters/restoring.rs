@@ -85,7 +85,11 @@ pub(crate) fn fences(w: &World) -> BTreeSet<UnitName> {
 /// The status while the cluster is fenced. A member that is missing then is the one that is being restored.
 pub(crate) fn under_way(w: &World) -> Option<Reason> {
     let unit = fences(w).pop_first()?;
-    let remedy = if advice::may_be_lost(w, &unit.member_name()) {
+    let may_be_lost = advice::may_be_lost(w, &unit.member_name());
+    let remedy = if may_be_lost && w.members().is_none() {
+        // Disarming an alarm is a write, so the quorum has to return first.
+        advise!("{unit} is unreachable, and the cluster has no quorum: {}", advice::about_quorum(w))
+    } else if may_be_lost {
         Remedy::if_lost(&unit, Remedy::Disarm).into()
     } else if unit == w.unit && w.host.member.restore.is_none() && w.members().is_none() {
         advise!("the restore was rolled back, but needs a quorum to finish: {}", advice::about_quorum(w))

@@ -357,3 +357,10 @@ fn a_recovery_names_the_machine_of_a_voter_that_went_off_before_it_published_any
     let rest = [SwitchOff(3), Hook(2), RemoveUnit(0), SwitchOff(4)];
     assert_eq!(play(1, &[&joined[..], &rest].concat()), Ok(()));
 }
+
+#[test]
+fn a_fence_whose_unit_is_lost_along_with_the_quorum_leads_to_a_recovery() {
+    use Op::*;
+    let fenced = [&[Restore(0)][..], &[Advance(0); 6], &[KillHook(0), Advance(0)]].concat();
+    assert_eq!(play(3, &[&fenced[..], &[LoseTheOthers(1)]].concat()), Ok(()));
+}
