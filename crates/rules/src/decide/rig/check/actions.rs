@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use etcd_charm_ports::etcd::{quota_bytes, read_config};
 use etcd_charm_ports::juju::UnitName;
 
+use super::advice::is_removed;
 use super::verdict::{Verdict, confirmed, demand};
 use crate::world::{Data, Heard, Leadership, World};
 
@@ -67,8 +68,8 @@ fn check_recovery(w: &World, heard: &Heard, (is_confirmed, without): (bool, &BTr
     // After a restore, this unit's databag may still name the cluster that its data has replaced.
     let cluster = w.host.member.identity.map(|found| found.cluster).or(own.cluster);
     let same = others.filter(|(_, peer)| (peer.record.cluster, &peer.record.mark) == (cluster, &own.mark));
-    let up =
-        same.filter(|(unit, peer)| peer.record.member.is_some() && heard.there.contains(unit)).count() + 1;
+    let members = same.filter(|(_, peer)| peer.record.member.is_some() && !is_removed(w, peer));
+    let up = members.filter(|(unit, _)| heard.there.contains(unit)).count() + 1;
     let is_latest = w.peers.cluster.mark.is_none() || w.peers.cluster.mark == own.mark;
     let voters = w.last_known().iter().filter(|member| !member.learner).count();
     let stored = w.host.member.roster.known().map_or(0, |roster| roster.voters.len());

@@ -132,7 +132,7 @@ fn holders(w: &World) -> impl Iterator<Item = (&UnitName, &Peer)> {
 }
 
 /// This unit's database has recorded the removal of the member that this peer still publishes.
-fn is_removed(w: &World, peer: &Peer) -> bool {
+pub(super) fn is_removed(w: &World, peer: &Peer) -> bool {
     w.host
         .member
         .roster
