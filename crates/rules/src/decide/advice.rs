@@ -293,12 +293,17 @@ pub(super) fn units_with_voters(w: &World) -> Vec<UnitName> {
     if w.last_known().is_empty() {
         let published = w.peers.visible().filter(|(unit, peer)| may_have_data(w, unit, peer));
         // Juju was asked when the hook began, and a unit may have left since.
-        let is_removed = |id| w.host.member.roster.known().is_some_and(|roster| roster.removed.contains(&id));
-        let remaining = published.filter(|(_, peer)| !peer.record.member.is_some_and(is_removed));
+        let remaining = published.filter(|(unit, _)| !is_removed(w, unit));
         return remaining.map(|(unit, _)| unit.clone()).collect();
     }
     let units = voters(w.last_known()).filter_map(|member| unit_of(w, member).parse().ok());
     units.filter(|unit| *unit != w.unit && w.peers.may_exist(unit)).collect()
+}
+
+/// This unit's database has recorded the removal of the member that the other unit still publishes.
+pub(super) fn is_removed(w: &World, unit: &UnitName) -> bool {
+    let member = record_of(w, unit).and_then(|record| record.member);
+    w.host.member.roster.known().zip(member).is_some_and(|(roster, id)| roster.removed.contains(&id))
 }
 
 /// The harmless next step for a unit that may be alive.

@@ -297,6 +297,8 @@ fn why_not_agreed(world: &World, survey: &Survey, consent: &Consent) -> Option<A
         ));
     }
     let mut up = survey.up(without);
+    // A removed member has no vote. Its log was still compared, because it may have acknowledged the last writes.
+    up.retain(|unit| !advice::is_removed(world, unit));
     // Members from before a recovery are kept down, so they never form a quorum.
     if up.len() > voters / 2 && up.len() > 1 && !recovery_marks::predates_recovery(world) {
         let all = joined(&up, " and ");

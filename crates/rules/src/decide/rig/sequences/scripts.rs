@@ -364,3 +364,11 @@ fn a_fence_whose_unit_is_lost_along_with_the_quorum_leads_to_a_recovery() {
     let fenced = [&[Restore(0)][..], &[Advance(0); 6], &[KillHook(0), Advance(0)]].concat();
     assert_eq!(play(3, &[&fenced[..], &[LoseTheOthers(1)]].concat()), Ok(()));
 }
+
+/// The leader removes the member of a departing unit whose machine is off, and then loses its own data.
+#[test]
+fn a_recovery_does_not_wait_for_a_quorum_with_a_removed_member() {
+    use Op::*;
+    let ops = [Delete(0, Deleted::RaftSnapshot), SwitchOff(1), RemoveUnit(1), Hook(0), Reboot(0)];
+    assert_eq!(play(3, &ops), Ok(()));
+}
