@@ -11,6 +11,7 @@ use crate::event::{Event, LeavingHook};
 use crate::reason::Reason;
 use crate::relations::cluster::UnitRecord;
 use crate::step::{Removal, StepKind};
+use crate::world::comparison::Divergence;
 use crate::world::{Data, Health, Leadership, OwnServer, World};
 
 /// A learner whose server runs publishes its name long before this many seconds have passed.
@@ -244,13 +245,15 @@ fn had_earlier_unit(w: &World) -> bool {
         .is_some_and(|owner| owner.relation != w.peers.relation || !owner.is(&w.unit, &w.model))
 }
 
-/// Most of the remaining units are healthy voters, if any remain. Data that was set back, or that fails
-/// the startup check, has nothing for them.
+/// Most of the remaining units are healthy voters that have not diverged, if any remain. Data that was set back, or that
+/// fails the startup check, has nothing for them.
 fn enough_stay(w: &World, members: &[Member]) -> bool {
     let all = stayers(w);
+    let has_diverged =
+        |one: &Member| matches!(&w.etcd.divergence, Some(Divergence::Odd(odd)) if odd.contains(&one.id));
     let votes = |unit: &&&UnitName| {
         let mut voters = members.iter().filter(|one| !one.learner && is_healthy(w, one.id));
-        voters.any(|one| one.name == unit.member_name())
+        voters.any(|one| one.name == unit.member_name() && !has_diverged(one))
     };
     let cannot_start = w.own_status().is_none() && w.host.server.lifetime.failed_startup_check;
     all.is_empty() || is_set_back(w) || cannot_start || all.iter().filter(votes).count() * 2 > all.len()

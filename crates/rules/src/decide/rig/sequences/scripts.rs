@@ -372,3 +372,11 @@ fn a_recovery_does_not_wait_for_a_quorum_with_a_removed_member() {
     let ops = [Delete(0, Deleted::RaftSnapshot), SwitchOff(1), RemoveUnit(1), Hook(0), Reboot(0)];
     assert_eq!(play(3, &ops), Ok(()));
 }
+
+#[test]
+fn a_paused_departing_member_starts_again_if_a_remaining_one_has_diverged() {
+    use Op::*;
+    let paused = [Ask(0, Pausing::Mark { is_forced: true }), Advance(0), Advance(0)];
+    let ops = [&[Diverge(1, Difference::ChangedValue), Compare(0)][..], &paused, &[RemoveUnit(0)]];
+    assert_eq!(play(3, &ops.concat()), Ok(()));
+}
