@@ -192,7 +192,7 @@ fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
 
 /// What this unit's ports should trust: all that any unit needs, and the single certificates of `etcd-client`.
 ///
-/// A CA is dropped only when every member has said what it needs, the access list has a valid generation, and this unit
+/// A CA is dropped only when every member has said what it needs, all have seen the current generation, and this unit
 /// is a voter that keeps its certificates. A new unit may not see all the others yet, so it starts with what the units
 /// that it sees trust. Single certificates follow the access list alone, if that has a generation.
 fn wanted_trust(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
@@ -201,7 +201,7 @@ fn wanted_trust(w: &World, access: &AccessList, identity: Option<&Identity>) -> 
         w.peers.existing().filter(|_| is_fresh(w)).flat_map(|(_, peer)| peer.port_trust.trusted.clone()),
     );
     let is_certain = w.own_voter().is_some() && rotation::who_needs_more(w, &all).is_none();
-    let may_drop = is_certain && identity.is_none() && trust::current_generation(w, access).is_some();
+    let may_drop = is_certain && identity.is_none() && is_generation_acknowledged(w, access);
     let begins = is_fresh(w) && w.host.server.service.is_stopped();
     if !may_drop && !begins {
         all.extend(w.host.tls.port_trust.record.trust.iter().cloned());
@@ -213,6 +213,13 @@ fn wanted_trust(w: &World, access: &AccessList, identity: Option<&Identity>) -> 
     let is_safe = |pem: &str| Certificate::leaf(pem).is_some_and(|leaf| tls::why_not_single(&leaf).is_none());
     all.retain(|anchor| !matches!(anchor, Anchor::Single(pem) if !is_safe(pem)));
     all
+}
+
+/// Whether the access list has a valid generation, and every member has published that it needs it. Until then a member
+/// may still switch to the previous generation, or may have done so in a hook that published nothing.
+fn is_generation_acknowledged(w: &World, access: &AccessList) -> bool {
+    let Some(goal) = trust::current_generation(w, access).map(Authorities::anchor) else { return false };
+    rotation::who_does_not(w, |peer| peer.port_trust.needed.contains(&goal)).is_none()
 }
 
 /// The serial numbers that belong in this unit's revocation list.

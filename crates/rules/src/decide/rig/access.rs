@@ -166,7 +166,7 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
 fn sequences_that_have_found_a_fault_pass() {
     use Op::*;
     let confine = Prefixes(PREFIXES[3]);
-    let all: [(usize, &[Op]); 16] = [
+    let all: [(usize, &[Op]); 18] = [
         (
             2,
             &[
@@ -182,6 +182,8 @@ fn sequences_that_have_found_a_fault_pass() {
             ],
         ),
         (1, &[ChangeServerCa, Restore, Hide(0, true), Settle, Pass(300)]),
+        (1, &[Age, Hook(0), Hook(1), Advance(2), RotateCa]),
+        (1, &[Age, Hook(0), Hook(1), Discard(2), RotateCa, Hook(0), Hook(1)]),
         (2, &[LoseSecret, Hook(0), Pack(0)]),
         (3, &[confine, LoseSecret, Round, LoseSecret]),
         (0, &[Relate(3), Prefixes(PREFIXES[5]), Settle, Prefixes(PREFIXES[2])]),
