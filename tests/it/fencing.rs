@@ -179,6 +179,33 @@ mod long {
     }
 
     #[test]
+    fn the_survivor_of_a_fenced_cluster_is_recovered_and_then_disarmed() {
+        let model = Model::with_cluster(PRESENT, 3);
+        attach_plain_snapshot(&model, "etcd/0", "");
+        model.settle(3);
+        assert!(keys(&model, "etcd/0", "put", 200, "new-"));
+        let mut action = held(&model, &["restore"]);
+        model.kill_machines(["etcd/0", "etcd/2"]);
+        action.kill().unwrap();
+        action.wait().unwrap();
+
+        let told = model.check("etcd/1").shown("etcd/1");
+        assert!(told.contains("Waiting for the restore on etcd/0"), "{told}");
+        assert!(told.contains("run the recover-quorum action"), "{told}");
+        let told = model.failing_action("etcd/1", &["recover-quorum"]);
+        let (_, advised) = told.split_once("on etcd/1 again with ").unwrap_or_else(|| panic!("{told}"));
+        let words = Vec::from_iter(["recover-quorum"].into_iter().chain(advised.split(' ')));
+        model.run_action("etcd/1", &words);
+
+        let told = model.check("etcd/1").shown("etcd/1");
+        assert!(told.ends_with("run the alarm-disarm action here"), "{told}");
+        model.run_action("etcd/1", &["alarm-disarm"]);
+        model.etcdctl("etcd/1", "put after disarming");
+        assert!(keys(&model, "etcd/1", "compare", 200, "new-"));
+        model.note_keys(200);
+    }
+
+    #[test]
     fn a_quorum_that_returns_during_a_recovery_keeps_its_writes() {
         let model = Model::with_cluster(PRESENT, 3);
         let others = ["etcd/1", "etcd/2"];
