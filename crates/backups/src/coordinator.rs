@@ -175,6 +175,7 @@ impl Coordinator {
             self.rank_changes += 1;
             self.list_again();
         }
+        self.forget_reversion_of_other_member(member.id);
         self.member = Some(member);
         self.reads = MemberReads::Succeeding;
     }

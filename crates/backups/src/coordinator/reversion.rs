@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use etcd_charm_ports::etcd::MemberId;
 use etcd_charm_rules::world::backups::LostWrites;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,8 @@ pub(crate) struct Reversion {
     #[serde(rename = "found-s")]
     found_at: ServiceTime,
     found_revision: i64,
+    /// The member that had the earlier revision.
+    member: MemberId,
     timeline: TimelineId,
     /// The last full backup of the lost history.
     backup: Point,
@@ -68,6 +71,7 @@ impl Coordinator {
         Some(Reversion {
             found_at: self.now(),
             found_revision: answer.revision,
+            member: self.member_id()?,
             timeline,
             backup: view.full?.id,
             end,
@@ -87,10 +91,19 @@ impl Coordinator {
         if let Some(last) = lost.and_then(|lost| lost.chain(known.end.revision).last()) {
             known.end = last.last;
         }
-        let shares_backup = newest.fulls.iter().any(|full| full.id == known.backup);
-        known.is_revision_reused |=
-            shares_backup && !has_lost_end && newest.timeline.highest() >= known.end.revision;
+        // Several units may each have begun a timeline, and a restore considers all that share the backup.
+        known.is_revision_reused |= known.target().histories(source).iter().any(|history| {
+            history.id() > known.timeline
+                && !history.has(known.timeline, known.end.revision)
+                && history.timeline.highest() >= known.end.revision
+        });
         Some(known)
+    }
+
+    /// Forgets what an earlier member of this unit has shown. That member may have been replaced because it had diverged,
+    /// and the service need not have been running when that was found.
+    pub(super) fn forget_reversion_of_other_member(&mut self, member: MemberId) {
+        self.saved.reversion.take_if(|reversion| reversion.member != member);
     }
 
     /// The reversion, unless this member may merely differ from the others.

@@ -202,3 +202,16 @@ fn a_reverted_cluster_is_reported_for_a_day_with_a_restore_that_returns_the_lost
 fn a_change_log_that_is_enabled_again_is_not_healthy_before_it_has_caught_up() {
     assert_true(THREE_UNITS, &[busy(20), Slip(NoLog), busy(60), Calm]);
 }
+
+#[test]
+fn a_diverged_member_that_was_replaced_leaves_no_report_of_lost_writes() {
+    let deployment = Deployment { window: Duration::ZERO, ..THREE_UNITS };
+    assert_true(deployment, &[MissWrites(0, 2), idle(45), Calm]);
+}
+
+/// The units begin different timelines after the revert, and only one of those continues the lost history's backup.
+#[test]
+fn the_advised_restore_avoids_every_timeline_that_has_reused_the_lost_revision() {
+    let before = [Pass { ticks: 20, busy: 5 }, Pass { ticks: 20, busy: 5 }, busy(45), busy(45)];
+    assert_true(THREE_UNITS, &[&before[..], &[SetBack(5, 2), Calm]].concat());
+}

@@ -303,6 +303,7 @@ impl Run {
     fn replace_diverged_data(&mut self) {
         if let Some(diverged) = self.stage.etcd.diverged.take() {
             self.stage.machines[diverged.unit].restarts += 1;
+            self.stage.machines[diverged.unit].replacements += 1;
             self.replaced_at = Some(self.stage.now);
         }
     }

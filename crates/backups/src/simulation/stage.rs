@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etcd_charm_ports::etcd::ClusterId;
+use etcd_charm_ports::etcd::{ClusterId, MemberId};
 use etcd_charm_rules::options::Backups;
 use etcd_charm_rules::relations::recipients::Recipients;
 
@@ -45,6 +45,8 @@ pub struct Machine {
     pub told: usize,
     /// How often its member has restarted without the others.
     pub restarts: u32,
+    /// How often its diverged member was replaced. Each new member has another ID.
+    pub replacements: usize,
     pub is_on: bool,
     /// Its member reaches no other.
     pub is_cut: bool,
@@ -89,6 +91,7 @@ impl Stage {
             cluster: 0,
             told: 0,
             restarts: 0,
+            replacements: 0,
             is_on: true,
             is_cut: false,
             is_lagging: false,
@@ -173,6 +176,10 @@ impl Stage {
         let machine = &self.machines[unit];
         let lags = machine.is_lagging && self.member(unit).is_none() && !self.etcd.is_diverged(unit);
         (lags && !self.quorum(machine.cluster).is_empty()).then(|| &self.etcd.clusters[machine.cluster])
+    }
+
+    pub fn member_id(&self, unit: usize) -> MemberId {
+        MemberId((unit + self.machines.len() * self.machines[unit].replacements) as u64)
     }
 
     pub fn is_living(&self, unit: usize) -> bool {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use etcd_charm_ports::etcd::MemberId;
 use etcd_charm_rules::world::backups::Settings;
 use futures_util::FutureExt as _;
 
@@ -130,9 +129,9 @@ impl<'a> Turn<'a> {
         let mut voters: Vec<usize> = if member.voters == 1 { quorum } else { (0..member.voters).collect() };
         let leader = stage.etcd.clusters[stage.machines[self.unit].cluster].leader;
         voters.sort_by_key(|voter| *voter != leader);
-        let voters = voters.into_iter().map(|voter| MemberId(voter as u64)).collect();
+        let voters = voters.into_iter().map(|voter| stage.member_id(voter)).collect();
         let own = Member {
-            id: MemberId(self.unit as u64),
+            id: stage.member_id(self.unit),
             minor: manifest().minor().unwrap(),
             db_bytes: 0,
             users: manifest().users,
@@ -173,7 +172,7 @@ impl<'a> Turn<'a> {
 
     fn end_listing(&mut self, process: &mut Process, start: ListingStart, source: Source) {
         let coordinator = &mut process.coordinator;
-        let own = MemberId(self.unit as u64);
+        let own = self.stage.member_id(self.unit);
         // A watch that has broken says so at once.
         if process.watch.as_ref().is_some_and(|watch| !self.is_still(watch.servers)) {
             self.record(process);
