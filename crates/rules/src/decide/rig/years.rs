@@ -230,6 +230,12 @@ mod slow {
     }
 
     #[test]
+    fn an_internal_ca_from_a_requested_rotation_is_renewed_at_its_own_age() {
+        let start = Start { kind: Kind::Internal, units: 2, ..self_signed("own") };
+        assert_eq!(play(start, &[Op::Pass(130), Op::RotateCa], 3000, None), Ok(()));
+    }
+
+    #[test]
     fn certificates_look_after_themselves() {
         let cases = (starts(), prop::collection::vec(ops(), 0..40));
         explore(Effort { cases: 5, max_shrink_iters: 60 }, cases, |(start, ops)| {

@@ -216,6 +216,8 @@ impl Cluster {
             self.ledger.theft.certificates.extend(servers);
             // The server CA costs its own restarts, on top of those for the other two CAs.
             self.ledger.events += 1;
+            // The next routine renewal is due by the age of the new CA.
+            self.authority.ca_born_s = self.now_s;
         }
     }
 
