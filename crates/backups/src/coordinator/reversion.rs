@@ -100,8 +100,8 @@ impl Coordinator {
         Some(known)
     }
 
-    /// Forgets what an earlier member of this unit has shown. That member may have been replaced because it had diverged,
-    /// and the service need not have been running when that was found.
+    /// Forgets what an earlier member of this unit has shown. That member may have been replaced because it had
+    /// diverged, and the service need not have been running when that was found.
     pub(super) fn forget_reversion_of_other_member(&mut self, member: MemberId) {
         self.saved.reversion.take_if(|reversion| reversion.member != member);
     }
