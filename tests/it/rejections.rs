@@ -80,6 +80,30 @@ mod long {
     use crate::sim::Blocked;
 
     #[test]
+    fn a_departing_member_that_the_quorum_needs_starts_with_the_corrected_option() {
+        let model = Model::with_quick_retries(PRESENT);
+        model.make_cluster(2);
+        for unit in model.units("etcd") {
+            model.shell(&unit, "echo secret > /var/snap/etcd/common/jwt.key");
+        }
+        model.configure(TOKENS).settle(2);
+        model.etcdctl("etcd/0", "put written before");
+
+        let pid = model.server_pid("etcd/0");
+        model.shell("etcd/0", &format!("rm /var/snap/etcd/common/jwt.key; kill -9 {pid}"));
+        wait_until("the failing server", || model.check("etcd/0").shown("etcd/0").contains("invalid auth"));
+        model.configure(&TOKENS.replace("jwt.key", "typo.key"));
+        wait_until("the mistyped option", || model.etcd_config("etcd/0").contains("typo.key"));
+        model.run(&["remove-unit", "etcd/0", "--no-prompt"]);
+        wait_until("the refusal to leave", || model.log().contains("cannot leave yet: "));
+
+        model.reset("etcd_settings");
+        wait_until("the removal", || model.units("etcd") == ["etcd/1"]);
+        model.settle(1);
+        assert_eq!(model.get("etcd/1", "written"), "before");
+    }
+
+    #[test]
     fn a_rejected_first_start_an_isolating_setting_and_a_filtered_port_end_with_their_options() {
         let model = Model::new(PRESENT);
         model.deploy_etcd_with(3, &["--config", "certificate_authority=internal", "--config", TOKENS]);

@@ -145,10 +145,11 @@ pub(crate) fn when_stalled(w: &World) -> Option<Next> {
     Next::unless_failed(w, Step::RollBackConfig { settings: Box::new(settings), version })
 }
 
-/// For a departing unit whose member is still needed: it tries no other change, but takes back the one under way.
+/// For a departing unit whose member is still needed: it tries no other change, but takes back the one under way. A
+/// change that began while etcd was failing is never rejected for its exits, so only corrected options can end it.
 pub(crate) fn before_leaving(w: &World) -> Option<Next> {
     let server = &w.host.server;
-    server.change.as_ref()?;
+    let change = server.change.as_ref()?;
     if !matches!(server.service, Service::Failing(_)) {
         return when_stalled(w);
     }
@@ -156,7 +157,8 @@ pub(crate) fn before_leaving(w: &World) -> Option<Next> {
         return Some(next);
     }
     let (settings, version) = service::own_settings(w)?;
-    if settings.earlier.is_none() || w.host.config_text() == Some(&settings.render(&version)) {
+    let may_replace = settings.earlier.is_some() || change.was_failing;
+    if !may_replace || w.host.config_text() == Some(&settings.render(&version)) {
         return None;
     }
     Next::unless_failed(w, Step::RollBackConfig { settings: Box::new(settings), version })

@@ -261,3 +261,9 @@ fn a_unit_that_departs_during_its_upgrade_names_the_machine_that_it_waits_for() 
     use Op::*;
     assert_eq!(play(2, &[FallBehind(0), RollOut, Hook(0), RemoveUnit(0), SwitchOff(1)]), Ok(()));
 }
+
+#[test]
+fn a_departing_member_that_got_a_bad_option_while_it_was_down_takes_the_corrected_one() {
+    use Op::*;
+    assert_eq!(play(2, &[SpoilOption(Some(Flaw::Exits)), FillDisk(0), Advance(0), RemoveUnit(0)]), Ok(()));
+}
