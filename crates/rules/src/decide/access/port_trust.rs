@@ -12,7 +12,7 @@ use etcd_charm_ports::tls::{self, Certificate};
 
 use super::{grants, handed, requests, trust};
 use crate::decide::{Next, rotation};
-use crate::relations::access::{AccessList, Authorities, Holder};
+use crate::relations::access::{AccessList, Authorities, Holder, successor};
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
 use crate::step::Step;
 use crate::world::{Credentials, Data, Identity, PortTrustChange, PortTrustRecord, World};
@@ -229,7 +229,8 @@ fn is_generation_acknowledged(w: &World, access: &AccessList) -> bool {
 /// unit's certificates, and of the certificates issued for current grants, are never listed.
 fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
     let record = &w.host.tls.port_trust.record;
-    let mut all = &access.revoked | &(&record.revoked - &(&record.withdrawn | &access.withdrawn));
+    let revoked = &access.revoked | &(&record.revoked - &(&record.withdrawn | &access.withdrawn));
+    let mut all = revoked.clone();
     let is_requested = |serial: &&String| access.grants.values().any(|grant| grant.serials.contains(*serial));
     all.extend(access.withdrawn.iter().filter(|serial| !is_requested(serial)).cloned());
     if all.is_empty() {
@@ -238,8 +239,13 @@ fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
     let signed = w.host.tls.credentials.iter().flat_map(Credentials::leaves);
     let own =
         signed.filter_map(|pem| Some(Certificate::leaf(pem)?.serial)).chain([w.unit_serial(w.unit.number())]);
-    let issued = access.grants.values().filter(|grant| grant.holder != Holder::EtcdClient);
-    for serial in own.chain(issued.flat_map(|grant| grant.serials.clone())) {
+    let issued = access.grants.iter().filter(|(_, grant)| grant.holder != Holder::EtcdClient);
+    let in_use = issued.flat_map(|(key, grant)| match successor(key) {
+        // The access list still has an earlier grant if the hook that ended it has failed.
+        Some(_) => &grant.serials - &revoked,
+        None => grant.serials.clone(),
+    });
+    for serial in own.chain(in_use) {
         all.remove(&serial);
     }
     all

@@ -218,6 +218,13 @@ fn sequences_that_have_found_a_fault_pass() {
 }
 
 #[test]
+fn a_client_stays_restricted_if_the_secret_is_lost_after_a_failed_hook() {
+    use Op::*;
+    let restricted = [LoseSecret, Advance(0), Pack(0), Prefixes(PREFIXES[3]), Hook(0), Pass(600)];
+    assert_eq!(play(2, &[&restricted[..], &[Discard(0), LoseSecret]].concat()), Ok(()));
+}
+
+#[test]
 fn exactly_those_get_in_who_should() {
     let cases = (0..4usize, prop::collection::vec(ops(), 0..50));
     explore(Effort { cases: 40, max_shrink_iters: 300 }, cases, |(start, ops)| play(start, &ops));
