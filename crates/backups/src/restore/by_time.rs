@@ -2,9 +2,12 @@
 //!
 //! etcd records no times, so the change log says for each revision between which two times it happened. Invariant: the
 //! answer had happened by the wanted time, and was still the last revision [`DOUBT`] before that time. Otherwise,
-//! and wherever the times contradict the order of the revisions, the time is refused. There are two exceptions. If no
-//! member answers, the last state of a timeline in the store's format 1 stands for all later times, with a warning.
-//! And the exact time in a full backup's id means that backup, although an uncertain clock may have dated it late.
+//! and wherever the times contradict the order of the revisions, the time is refused. The exceptions are:
+//!
+//! - If no member answers, the last state of a timeline in the store's format 1 stands for all later times, with a
+//!   warning.
+//! - The exact time in a full backup's id means that backup, although an uncertain clock may have dated it late.
+//! - Together with a full backup's id, the exact time at which an abandoned history ends means that end.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -67,6 +70,9 @@ pub fn plan(
     present: Option<Present>,
     base: Option<Point>,
 ) -> Result<Plan, Unavailable> {
+    if let Some((history, revision)) = base.and_then(|base| abandoned_at(histories, at, base)) {
+        return plan::to_revision(history, revision, base);
+    }
     let mut all = histories.iter().map(|history| Evidence::of(history, at, read));
     let last = all.find(Evidence::may_have_begun).ok_or(Unavailable::TimeTooEarly(at))?;
     let why_not = match last.held(present) {
@@ -90,6 +96,20 @@ pub fn plan(
     }
     let best = plans.into_iter().max_by_key(|(revision, plan)| (*revision, plan.is_ok()));
     best.map_or(Err(why_not), |(_, plan)| plan)
+}
+
+/// The history other than the newest whose change log from `base` ends exactly at this time, and its last revision.
+/// After a revert, the newest history may have the same backup and revision. If a clock was ahead, it also covers this
+/// time, so only the exact match can select the lost writes.
+fn abandoned_at<'h, 'a>(
+    histories: &'h [History<'a>],
+    at: Timestamp,
+    base: Point,
+) -> Option<(&'h History<'a>, i64)> {
+    histories.iter().skip(1).find_map(|history| {
+        let end = history.chain(base.revision).last()?.last;
+        (end.at == at).then_some((history, end.revision))
+    })
 }
 
 /// Whether `other` is of the same cluster and era as `own`. Format 1 does not tell the era.

@@ -215,3 +215,17 @@ fn the_advised_restore_avoids_every_timeline_that_has_reused_the_lost_revision()
     let before = [Pass { ticks: 20, busy: 5 }, Pass { ticks: 20, busy: 5 }, busy(45), busy(45)];
     assert_true(THREE_UNITS, &[&before[..], &[SetBack(5, 2), Calm]].concat());
 }
+
+#[test]
+fn the_advised_restore_returns_the_lost_writes_if_a_clock_dated_them_after_the_revert() {
+    let after = |later: &[Fault]| {
+        let before = [Pass { ticks: 45, busy: 5 }, Clock(2, 33_994), PowerOff(0), busy(45)];
+        let faults = [&before, later].concat();
+        run::played(&Scenario { deployment: THREE_UNITS, faults, timing: 1 }, None, Mode::Quick)
+    };
+    let run = after(&[SetBack(5, 2), Calm]);
+    let target = run.services[0].advised_restore().unwrap();
+    let restored = run.stage.shelves[0].restore_target(target, run.stage.member(0)).unwrap();
+    assert!(after(&[]).stage.etcd.is_living(restored.state()), "{target:?}");
+    assert!(!run.stage.etcd.is_living(restored.state()), "{target:?}");
+}
