@@ -144,7 +144,7 @@ integration: needs-integration sim ## run the integration tests on juju-sim as J
 	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)
 	@scripts/integration -v
 
-test-one: machines needs-test-one sim quick ## run the end-to-end tests whose names contain TEST, on an unoptimized charm: make test-one TEST=one_unit_is_related
+test-one: machines needs-test-one sim quick ## run the end-to-end tests whose names contain TEST, on an unoptimized charm: make test-one TEST=a_setting_that_etcd_rejects
 	@scripts/test one $(TEST)
 
 test-versions: machines needs-test-versions sim ## run the end-to-end tests on the etcd versions that `make test-all` skips

@@ -11,7 +11,7 @@ on_kinds!(three_units_form_a_cluster_without_update_status: NEWEST; ALL; full: O
 fn one_unit_is_related_to_the_authority_before_it_is_up(kind: Kind) {
     let model = Model::new(kind);
     model.deploy_etcd(1);
-    model.deploy_charm("easyrsa", "easyrsa");
+    model.deploy_real_easyrsa("easyrsa");
     model.integrate("etcd", "easyrsa").settle(1);
     a_wrong_option_blocks_and_is_mended(&model);
     patches::an_application_without_a_channel_is_told_how_to_get_patches(&model, kind);

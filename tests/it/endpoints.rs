@@ -118,7 +118,7 @@ fn a_member_gets_another_address(model: &Model, before: &BTreeSet<String>) {
 fn another_authority_beside_the_first(model: &Model) {
     let authority = |unit: &str| model.shell(unit, &format!("cat {COMMON}/ca.crt"));
     let before = authority("etcd/0");
-    model.deploy_charm("easyrsa", "other-easyrsa");
+    model.deploy_real_easyrsa("other-easyrsa");
     model.integrate("etcd", "other-easyrsa");
     wait_until("another authority alone", || {
         ["etcd/0", "etcd/1"].iter().all(|unit| {

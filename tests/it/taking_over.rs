@@ -98,7 +98,7 @@ const MAKE_PUBLIC: &str = r#"ip address add 203.0.113.7/32 dev lo && cd /var/lib
 #[test]
 fn clients_of_a_unit_that_was_always_alone_see_only_the_listed_changes() {
     let model = Model::new(OLD_ETCD);
-    model.run(&["deploy", &test_charm("easyrsa"), "--config", "signer=easy-rsa"]);
+    model.deploy_real_easyrsa("easyrsa");
     model.deploy_charm("earlier-etcd", "etcd");
     model.wait_all_blocked("Missing relation");
     model.shell("etcd/0", MAKE_PUBLIC);

@@ -55,6 +55,11 @@ impl Model {
         self.run(&["deploy", &test_charm("easyrsa"), "--config", &format!("signer={signer}")]);
     }
 
+    /// Deploys an authority that always runs the real EasyRSA.
+    pub fn deploy_real_easyrsa(&self, name: &str) {
+        self.run(&["deploy", &test_charm("easyrsa"), name, "--config", "signer=easy-rsa"]);
+    }
+
     /// Deploys one of the test charms.
     pub fn deploy_charm(&self, charm: &str, name: &str) {
         self.run(&["deploy", &test_charm(charm), name]);

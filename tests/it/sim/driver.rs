@@ -61,6 +61,7 @@ impl Model {
 
     fn command(&self, arguments: &[&str]) -> Command {
         super::prerequisites::require_channels(arguments);
+        super::prerequisites::require_signer(arguments);
         let mut command = Command::new(given("JUJU_SIM"));
         command.env("JUJU_SIM_HOME", self.home.path()).env("JUJU_SIM_SNAPS", &self.snaps);
         command.args(["--juju-version", self.kind.juju]).args(arguments).stdin(Stdio::null());

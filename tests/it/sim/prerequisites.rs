@@ -35,6 +35,14 @@ pub(super) fn require_channels(arguments: &[&str]) {
     }
 }
 
+/// Fails if these arguments of juju-sim select the real EasyRSA, and it is not installed. The test would otherwise wait
+/// for certificates until its timeout.
+pub(super) fn require_signer(arguments: &[&str]) {
+    if arguments.contains(&"signer=easy-rsa") {
+        require("TEST_SIGNER", "/usr/share/easy-rsa/easyrsa".into());
+    }
+}
+
 fn require(variable: &str, path: PathBuf) -> PathBuf {
     assert!(path.exists(), "{} is missing: run `{}`", path.display(), installer(variable));
     path
