@@ -145,8 +145,8 @@ pub(crate) fn when_stalled(w: &World) -> Option<Next> {
     Next::unless_failed(w, Step::RollBackConfig { settings: Box::new(settings), version })
 }
 
-/// For a departing unit whose member is still needed: it tries no other change, but takes back the one under way. A
-/// change that began while etcd was failing is never rejected for its exits, so only corrected options can end it.
+/// For a departing unit whose member is still needed: it takes back the change under way. A change that began while
+/// etcd was failing is never rejected for its exits, so only in that case does the unit apply the current options.
 pub(crate) fn before_leaving(w: &World) -> Option<Next> {
     let server = &w.host.server;
     let change = server.change.as_ref()?;
