@@ -236,6 +236,14 @@ mod slow {
     }
 
     #[test]
+    fn a_unit_that_returns_with_expired_certificates_gets_new_ones_once_the_authority_signs_again() {
+        use Op::*;
+        let start = Start { kind: Kind::Manual, stretch: 6, ..self_signed("own") };
+        let ops = [SwitchOff(1, 110), Pass(110), Fail(Outage::Denial, 3)];
+        assert_eq!(play(start, &ops, 750, None), Ok(()));
+    }
+
+    #[test]
     fn certificates_look_after_themselves() {
         let cases = (starts(), prop::collection::vec(ops(), 0..40));
         explore(Effort { cases: 5, max_shrink_iters: 60 }, cases, |(start, ops)| {

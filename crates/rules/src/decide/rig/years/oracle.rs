@@ -212,13 +212,16 @@ impl Cluster {
         ends.map(|end_s| end_s - self.warning_s()).chain([self.upset_s() + self.patience_s()]).collect()
     }
 
-    /// Whether this unit's machine is on, and has had time to catch up if it was off.
+    /// Whether this unit's machine is on, and has had time to catch up if it was off. A unit whose certificate
+    /// expired while it was off cannot catch up during an outage of the authority, however short.
     fn is_counted(&self, number: u32) -> bool {
-        let unit = self.units.get(&number);
-        unit.is_some_and(|it| {
-            self.is_long_after(it.boot_s)
-                || self.ledger.starts.get(&number) == Some(&1) && it.server.is_some()
-        })
+        let Some(unit) = self.units.get(&number) else { return false };
+        let expired_while_off = unit.end_s().is_some_and(|end_s| end_s < unit.boot_s);
+        if expired_while_off && !self.is_long_after(self.ledger.answers_s) {
+            return false;
+        }
+        self.is_long_after(unit.boot_s)
+            || self.ledger.starts.get(&number) == Some(&1) && unit.server.is_some()
     }
 
     fn held(&self) -> impl Iterator<Item = &Held> {
