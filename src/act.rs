@@ -110,6 +110,8 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::TrustAuthority(ca) => Ok(files::trust_authority(ca).await?),
         Step::DistrustAuthority => Ok(files::distrust_authority().await?),
         Step::WriteShellProfile(text) => Ok(host::record::write_file(host::SHELL_PROFILE, text, 0o644)?),
+        Step::WriteEtcdctl(text) => Ok(host::EtcdctlWrapper::write(text)?),
+        Step::RemoveEtcdctl => Ok(host::EtcdctlWrapper::remove()?),
         Step::MoveDataAside { why, place } => Ok(files::move_data_aside(*why, place)?),
         Step::ReplaceDamaged { member, place, .. } => Ok(files::replace_damaged(*member, place).await?),
         Step::FormatStorage { id, device } => Ok(storage::format(id, device, world).await?),

@@ -57,6 +57,7 @@ pub(super) async fn look() -> Result<Host> {
             unready,
             source: None,
             has_nftables: host::PortFilter::is_installed(),
+            etcdctl: host::EtcdctlWrapper::read(),
             package: host::package::is_installed()
                 .context("cannot tell whether the Debian etcd package is installed")?,
             releases,

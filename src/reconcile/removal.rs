@@ -2,6 +2,7 @@
 //! delete them, since a member that has stopped may still be needed again.
 
 use anyhow::Result;
+use etcd_charm_ports::host::EtcdctlWrapper;
 use etcd_charm_ports::juju::Context;
 use etcd_charm_rules::decide::data::ownership;
 use etcd_charm_rules::state::StateFile;
@@ -31,6 +32,9 @@ async fn delete_own_keys(context: &Context) -> Result<()> {
             tracing::info!("Deleted this unit's private keys");
             // The record would keep any later etcd on this machine from starting.
             StateFile::Paused.remove()?;
+            if let Err(error) = EtcdctlWrapper::remove() {
+                tracing::warn!("the charm's etcdctl script will remain on this machine: {error:#}");
+            }
         }
     }
     Ok(())

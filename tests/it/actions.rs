@@ -54,6 +54,46 @@ pub fn etcdctl_takes_flags_beside_its_variables(model: &Model) {
     assert_eq!(listed.matches("etcd0").count(), 3, "{listed}");
 }
 
+/// Runs a command as sudo does: with its search path, and without a profile or the caller's variables.
+pub fn as_sudo(model: &Model, command: &str) -> String {
+    let path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin";
+    model.shell("etcd/0", &format!("cd /var/snap/etcd/common; env -i HOME=/root PATH={path} {command}"))
+}
+
+pub fn etcdctl_works_with_sudo_and_yields_to_another(model: &Model) {
+    let endpoint = "https://127.0.0.1:2379";
+    for call in [
+        "etcdctl member list".to_owned(),
+        format!("etcdctl --endpoints {endpoint} member list"),
+        format!("ETCDCTL_ENDPOINTS={endpoint} etcdctl member list"),
+        "etcdctl member list --cacert=ca.crt --cert client.crt --key client.key".to_owned(),
+        "ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=client.crt etcdctl member list --key client.key".to_owned(),
+    ] {
+        assert!(as_sudo(model, &call).contains("etcd0"), "{call}");
+    }
+    let traced = |caller: &str, words: &str| {
+        as_sudo(model, &format!("{caller} sh -x /usr/local/bin/etcdctl {words} 2>&1 | grep '^+ exec'"))
+    };
+    let unchanged = |words: &str| format!("+ exec /snap/bin/etcd.etcdctl {words}\n");
+    assert_eq!(traced("ETCDCTL_API=2", "help"), unchanged("help"));
+    assert_eq!(traced("runuser -u nobody --", "help"), unchanged("help"));
+    for words in
+        ["--endpoints 127.0.0.1:4001 version", "--endpoints=https://127.0.0.1:1 --cacert ca.crt version"]
+    {
+        assert_eq!(traced("", words), unchanged(words));
+    }
+
+    let script = "/usr/local/bin/etcdctl";
+    let after_a_hook = |change: &str| {
+        model.shell("etcd/0", change);
+        model.check("etcd/0");
+        model.shell("etcd/0", &format!("head -n 1 {script} 2>/dev/null || echo none"))
+    };
+    assert_eq!(after_a_hook("touch /usr/bin/etcdctl"), "none\n");
+    assert_eq!(after_a_hook(&format!("rm /usr/bin/etcdctl; echo flannel >{script}")), "flannel\n");
+    assert_eq!(after_a_hook(&format!("rm {script}")), "#!/bin/sh\n");
+}
+
 pub fn credentials_are_packed_privately_and_work(model: &Model) {
     for name in ["package-client-credentials", "package-client-certificates", "generate-client-certificates"]
     {

@@ -38,6 +38,7 @@ fn three_units_form_a_cluster_without_update_status(kind: Kind) {
     a_healthy_check_costs_one_tool_call(&model);
     actions::credentials_are_packed_privately_and_work(&model);
     actions::etcdctl_takes_flags_beside_its_variables(&model);
+    actions::etcdctl_works_with_sudo_and_yields_to_another(&model);
     actions::the_cis_benchmark_finds_only_what_is_wrong(&model);
     certificates::the_authority_can_be_removed_and_related_again(&model);
     consumers_get_the_same_from_every_unit(&model);

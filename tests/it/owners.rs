@@ -140,6 +140,7 @@ mod long {
             model.wait(&[name, "--units", "0"]);
             let keys = "grep -rls 'PRIVATE KEY' /var/snap /var/lib/etcd-charm /run/etcd-charm.*; ls /var/lib/etcd-charm/sealing-key; true";
             assert_eq!(on_machine(keys), "", "{name}");
+            on_machine("test ! -e /usr/local/bin/etcdctl");
         };
         deploy("first", &["channel=3.6/stable"]);
         serve_and_leave("first", "3.6");

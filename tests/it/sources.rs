@@ -187,6 +187,7 @@ fn a_version_alone_installs_upstreams_release() {
     model.configure("bin-source=3.5.99");
     model.wait_all_blocked("/v3.5.99/SHA256SUMS: curl: (22) ");
     model.configure("bin-source=3.5.33").settle(1);
+    assert!(crate::actions::as_sudo(&model, "etcdctl member list").contains("etcd0"));
     assert_eq!(running(&model, "etcd/0").trim(), "etcd Version: 3.5.33");
     assert!(model.etcdctl("etcd/0", "get kept").contains("here"));
 

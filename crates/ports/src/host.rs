@@ -6,6 +6,7 @@ mod daemon;
 pub mod directory;
 pub mod disk;
 pub mod distrusted;
+mod etcdctl_wrapper;
 pub mod files;
 mod open_files;
 pub mod package;
@@ -23,6 +24,7 @@ mod v2_keys;
 pub mod volume;
 
 pub use daemon::{Daemon, DaemonState};
+pub use etcdctl_wrapper::EtcdctlWrapper;
 pub use files::Written;
 pub use open_files::{deleted_open_files, open_files};
 pub use port_filter::PortFilter;

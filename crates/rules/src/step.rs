@@ -130,6 +130,12 @@ pub enum Step {
     /// Set credentials and address for `etcdctl` in root's shells.
     #[display("Writing the etcdctl environment for root shells")]
     WriteShellProfile(String),
+    /// Install or update the script that puts `etcdctl` on the search path.
+    #[display("Writing /usr/local/bin/etcdctl")]
+    WriteEtcdctl(String),
+    /// Remove that script, because it hides a packaged `etcdctl`.
+    #[display("Removing /usr/local/bin/etcdctl, which hides /usr/bin/etcdctl")]
+    RemoveEtcdctl,
     /// Rename the member's data within its data directory; it is never deleted.
     #[display("Moving the data in {place} aside: {why}")]
     MoveDataAside {
@@ -473,6 +479,7 @@ impl Step {
                 | Step::ForgetRefusedUpgrade
                 | Step::NoteDispensable(_)
                 | Step::NoteUnhealthyMembers(_)
+                | Step::WriteEtcdctl(_)
                 | Step::WriteShellProfile(_)
         )
     }

@@ -2,6 +2,7 @@
 //! work is due, the regular check need not ask Juju for the rest of the world.
 
 use etcd_charm_ports::etcd::{Member, Permission};
+use etcd_charm_ports::host::EtcdctlWrapper;
 
 use super::backups;
 use super::data::storage::growth;
@@ -29,6 +30,7 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         || host.daemons.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
         || ports::port_change_pending(host)
         || growth::is_due(host)
+        || matches!(host.software.etcdctl, EtcdctlWrapper::Missing | EtcdctlWrapper::Shadowing)
         || warnings::any_on_machine(host, etcd, now_s);
     (is_well && !has_work).then_some(members)
 }

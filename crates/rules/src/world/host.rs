@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_charm_ports::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Version};
-use etcd_charm_ports::host::{DaemonState, InactiveRevision, Installed, Release};
+use etcd_charm_ports::host::{DaemonState, EtcdctlWrapper, InactiveRevision, Installed, Release};
 use etcd_charm_ports::tls::Certificate;
 
 use super::backups::BackupService;
@@ -56,6 +56,8 @@ pub struct Software {
     pub package: bool,
     /// Whether `nft` is installed, which keeps clients away during a defragmentation.
     pub has_nftables: bool,
+    /// The script that puts `etcdctl` on the search path.
+    pub etcdctl: EtcdctlWrapper,
     /// Upstream releases, which can run instead of the snap.
     pub releases: Releases,
     /// What this charm has set in snapd.

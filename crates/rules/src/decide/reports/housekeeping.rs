@@ -1,9 +1,10 @@
-//! Everything that can wait until the unit serves: the host's trust store, the environment of root's shells,
+//! Everything that can wait until the unit serves: the host's trust store, `etcdctl` for the operator,
 //! and the hold on the snap's automatic refreshes.
 
 use std::collections::BTreeSet;
 
 use etcd_charm_ports::etcd::{MemberId, url};
+use etcd_charm_ports::host::EtcdctlWrapper;
 use etcd_charm_ports::paths;
 use etcd_charm_ports::tls::Bundle;
 
@@ -40,23 +41,62 @@ fn others_wait_for(w: &World, own: MemberId) -> bool {
     w.own_record().member != Some(own) && expected > voters
 }
 
-/// Root's shells get their etcdctl environment as soon as there is a server to talk to.
+/// The operator's `etcdctl` is set up as soon as there is a server to talk to.
 pub(crate) fn next(w: &World) -> Option<Next> {
     w.own_status()?;
     let profile = shell_profile(w).filter(|text| w.host.tls.shell_profile.as_ref() != Some(text));
     let write = profile.and_then(|text| Next::unless_failed(w, Step::WriteShellProfile(text)));
-    write.or_else(|| snapd::hold(w))
+    write.or_else(|| etcdctl(w)).or_else(|| snapd::hold(w))
+}
+
+/// sudo reads no profile. Without an `etcdctl` on its search path, Ubuntu suggests installing the etcd snap, which can
+/// delete the member's keys.
+fn etcdctl(w: &World) -> Option<Next> {
+    let script = fill_in(w, include_str!("../../../../../templates/etcdctl.sh"))?;
+    let step = match &w.host.software.etcdctl {
+        EtcdctlWrapper::Foreign => return None,
+        EtcdctlWrapper::Installed(text) if *text == script => return None,
+        EtcdctlWrapper::Missing | EtcdctlWrapper::Installed(_) => Step::WriteEtcdctl(script),
+        EtcdctlWrapper::Shadowing => Step::RemoveEtcdctl,
+    };
+    Next::unless_failed(w, step)
 }
 
 /// Login shells read it. Only root can read the key, so only root gets the variables.
 fn shell_profile(w: &World) -> Option<String> {
-    let endpoint = url("127.0.0.1", w.options.as_ref().ok()?.port);
     let template = include_str!("../../../../../templates/etcdctl-environment.sh");
     // A release's programs are not on the usual search path.
     let etcdctl = match w.host.software.releases.current {
         Some(_) => format!("{}/etcdctl", paths::RELEASE),
         None => "etcd.etcdctl".to_owned(),
     };
-    let template = template.replace("{etcdctl}", &etcdctl);
-    Some(template.replace("{endpoint}", &endpoint).replace("{common}", paths::COMMON))
+    fill_in(w, &template.replace("{etcdctl}", &etcdctl))
+}
+
+fn fill_in(w: &World, template: &str) -> Option<String> {
+    let endpoint = url("127.0.0.1", w.options.as_ref().ok()?.port);
+    let text = template.replace("{endpoint}", &endpoint);
+    Some(text.replace("{common}", paths::COMMON).replace("{release}", paths::RELEASE))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{settled, three};
+    use crate::decide::steady;
+
+    #[test]
+    fn etcdctl_is_installed_unless_the_machine_has_another() {
+        let mut w = settled(0, &three());
+        let is_steady = |w: &World| steady::voters(&w.host, &w.etcd, w.now_s).is_some();
+        let EtcdctlWrapper::Installed(script) = w.host.software.etcdctl.clone() else { panic!("no script") };
+        assert!(script.starts_with(EtcdctlWrapper::HEADER), "the next hook would not recognize it");
+
+        w.host.software.etcdctl = EtcdctlWrapper::Missing;
+        assert_eq!((next(&w), is_steady(&w)), (Some(Next::Do(Step::WriteEtcdctl(script))), false));
+        w.host.software.etcdctl = EtcdctlWrapper::Shadowing;
+        assert_eq!((next(&w), is_steady(&w)), (Some(Next::Do(Step::RemoveEtcdctl)), false));
+        w.host.software.etcdctl = EtcdctlWrapper::Foreign;
+        assert_eq!((next(&w), is_steady(&w)), (None, true));
+    }
 }

@@ -16,6 +16,7 @@ mod verdict;
 mod words;
 
 use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::host::EtcdctlWrapper;
 
 use self::verdict::{Verdict, demand};
 use crate::decide::{Next, Waiting};
@@ -176,6 +177,13 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             w.own_status().is_some_and(|own| !w.etcd.fragmented.contains(&own.member)),
             "the file may still be fragmented",
         ),
+        Step::WriteEtcdctl(_) => demand(
+            matches!(w.host.software.etcdctl, EtcdctlWrapper::Missing | EtcdctlWrapper::Installed(_)),
+            "another program's etcdctl would be replaced or hidden",
+        ),
+        Step::RemoveEtcdctl => {
+            demand(w.host.software.etcdctl == EtcdctlWrapper::Shadowing, "the machine may need this etcdctl")
+        }
         Step::CompactFullDatabase => no_space::check_compaction(w),
         Step::MeasureFullDatabase => no_space::check_alarm(w).map(drop),
         Step::DefragmentFullDatabase => no_space::check_defragmentation(w),

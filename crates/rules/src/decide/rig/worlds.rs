@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use etcd_charm_ports::etcd::{Alarm, AlarmKind, ClusterId, Member, MemberId, MemberStatus, PortAnswer};
-use etcd_charm_ports::host::Installed;
 use etcd_charm_ports::host::disk::{Free, Inodes};
+use etcd_charm_ports::host::{EtcdctlWrapper, Installed};
 use etcd_charm_ports::juju::{Databag, Status};
 use etcd_charm_ports::paths::DATA;
 use etcd_charm_ports::tls::Bundle;
@@ -127,6 +127,7 @@ fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
             package: false,
             inactive_revisions: Reading::Known(Vec::new()),
             has_nftables: true,
+            etcdctl: EtcdctlWrapper::Missing,
             releases: Releases::default(),
             snapd: SnapdRecord::default(),
             snapd_says: SnapdSays::nothing("it was not asked"),
@@ -371,7 +372,9 @@ pub fn converge_files(w: &mut World) {
             Next::Do(Step::WriteConfig { settings, version, .. }) => {
                 w.host.server.config = Some(ConfigFile::new(settings.render(&version)))
             }
-            Next::Do(step @ (Step::WriteShellProfile(_) | Step::RecordReleaseSource(_))) => {
+            Next::Do(
+                step @ (Step::WriteShellProfile(_) | Step::WriteEtcdctl(_) | Step::RecordReleaseSource(_)),
+            ) => {
                 written(&mut w.host, &step);
             }
             _ => return,
@@ -383,6 +386,8 @@ pub fn converge_files(w: &mut World) {
 pub fn written(host: &mut Host, step: &Step) -> bool {
     match step {
         Step::WriteShellProfile(text) => host.tls.shell_profile = Some(text.clone()),
+        Step::WriteEtcdctl(text) => host.software.etcdctl = EtcdctlWrapper::Installed(text.clone()),
+        Step::RemoveEtcdctl => host.software.etcdctl = EtcdctlWrapper::Foreign,
         Step::WriteReleaseUnit(text) => host.software.releases.unit = Some(text.clone()),
         Step::SpellOutV2(text) => host.server.config = Some(ConfigFile::new(text)),
         Step::WriteDropIn(text) => host.server.drop_in = Some((*text).to_owned()),

@@ -43,7 +43,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(&w.host => Host { software, server, tls, disk, member, daemons, inherited, checks }),
         texts!(&w.host.software => Software {
             snap, inactive_revisions, unready, source, package, has_nftables, releases, snapd, snapd_says,
-            tracked_channel, pending_upgrade, store_check, upgrade_refused,
+            tracked_channel, pending_upgrade, store_check, upgrade_refused, etcdctl,
         }),
         texts!(&w.host.server => Server {
             service, lifetime, drop_in, config, restart_due, change, taken_ports, damage, is_removed, is_paused,

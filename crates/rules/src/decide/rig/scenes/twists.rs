@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use etcd_charm_ports::etcd::{
     Alarm, AlarmKind, ClusterId, Identity, LogEnd, MemberId, MemberStatus, Permission, Roster,
 };
-use etcd_charm_ports::host::{InactiveRevision, Installed, Offer};
+use etcd_charm_ports::host::{EtcdctlWrapper, InactiveRevision, Installed, Offer};
 use etcd_charm_ports::paths::{DATA, NRPE_PLUGINS};
 
 use crate::decide::rig::worlds::fill_database;
@@ -218,7 +218,7 @@ pub(super) const TOLD: [Twist; 43] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 60] = [
+pub(super) const FOUND: [Twist; 62] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
     twist("Ubuntu is being upgraded", |w| {
         w.host.server.is_paused = true;
@@ -263,6 +263,8 @@ pub(super) const FOUND: [Twist; 60] = [
     twist("the server should have answered long ago", |w| w.host.server.lifetime.up_s = 900),
     twist("no restart rules", |w| w.host.server.drop_in = None),
     twist("the machine does not trust the authority", |w| w.host.tls.trusted = None),
+    twist("flannel has installed its etcdctl", |w| w.host.software.etcdctl = EtcdctlWrapper::Foreign),
+    twist("a package has installed etcdctl", |w| w.host.software.etcdctl = EtcdctlWrapper::Shadowing),
     twist("an earlier shell profile", |w| w.host.tls.shell_profile = Some("export ETCDCTL_API=2\n".into())),
     twist("an authority was created here", |w| {
         let client = Pair { certificate: String::new(), key: String::new() };
