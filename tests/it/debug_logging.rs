@@ -16,9 +16,11 @@ pub fn no_value_leaves_the_unit(model: &Model, unit: &str, option: &str) {
     wait_until("the copy of the log", || model.shell(unit, COPY).contains("after-the-values"));
     let journal = model.shell(unit, "journalctl -u snap.etcd.etcd -u etcd-release -o cat");
     assert!(journal.contains(MARKER) || journal.contains(r#""etcd-version":"3.4."#), "etcd logged no value");
+    // These writes cause more debug entries than the bundle has lines.
+    crate::snapshots::fill(model, 0..1000, "bytes(1)");
     let results = model.run_action(unit, &["debug"]);
     let bundle = model.shell(unit, &format!("tar xzOf {}", results["path"]));
-    assert!(bundle.contains("after-the-values"));
+    assert!(bundle.contains("after-the-values"), "debug entries have displaced another entry");
     for (name, output) in [
         ("the bundle", bundle),
         ("the log for COS", model.shell(unit, COPY)),

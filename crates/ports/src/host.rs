@@ -8,6 +8,7 @@ pub mod disk;
 pub mod distrusted;
 mod etcdctl_wrapper;
 pub mod files;
+mod journal_tail;
 mod open_files;
 pub mod package;
 mod port_filter;

@@ -19,6 +19,8 @@ struct Query {
     units: Vec<String>,
     #[arg(short = 'n', long)]
     lines: Option<usize>,
+    #[arg(short, long)]
+    reverse: bool,
     #[arg(short, long, default_value = "short")]
     output: Format,
     /// Has the place of the last line that was shown.
@@ -77,6 +79,9 @@ fn select(mut lines: Vec<Line>, query: &Query) -> Vec<Line> {
         lines.truncate(count);
     }
     lines.drain(..lines.len().saturating_sub(count));
+    if query.reverse {
+        lines.reverse();
+    }
     lines
 }
 
@@ -105,6 +110,8 @@ mod tests {
             vec![line("a.service", 1), line("b.service", 2), line("a.service", 3), line("a.service", 4)];
         let found = select(all, &Query::parse_from(["-xeu", "a", "-n2", "--no-pager"]));
         assert_eq!(found, vec![line("a.service", 3), line("a.service", 4)]);
+        let reversed = select(found, &Query::parse_from(["--reverse"]));
+        assert_eq!(reversed, vec![line("a.service", 4), line("a.service", 3)]);
     }
 
     #[test]

@@ -95,7 +95,7 @@ const CALLS: &[Call] = &[
     Call { words: &["systemctl", "is-active", "$U.service"], reads: Reads::Words, effect: "at_once" },
     // A service and its manager write at the same time, so the order may differ.
     Call {
-        words: &["journalctl", "-u", "$U.service", "-n", "400", "--no-pager", "-o", "cat"],
+        words: &["journalctl", "-u", "$U.service", "--reverse", "--no-pager", "-o", "cat"],
         reads: Reads::Lines,
         effect: "",
     },

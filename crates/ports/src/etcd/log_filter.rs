@@ -14,6 +14,16 @@ const REDACTED: &str = "<redacted>";
 #[derive(Deserialize)]
 struct Entry {
     level: String,
+    #[serde(default)]
+    caller: String,
+}
+
+impl Entry {
+    /// Only debug logging enables gRPC's `info` entries, of which every connection causes several.
+    fn is_for_debugging(&self) -> bool {
+        let is_from_grpc = ["grpclog/", "zapgrpc/"].iter().any(|package| self.caller.starts_with(package));
+        self.level == "debug" || (self.level == "info" && is_from_grpc)
+    }
 }
 
 /// Filters a log that arrives in several parts.
@@ -34,7 +44,7 @@ impl LogFilter {
         if line.starts_with('{')
             && let Ok(entry) = serde_json::from_str::<Entry>(line)
         {
-            return (entry.level != "debug").then(|| redact_entry(line));
+            return (!entry.is_for_debugging()).then(|| redact_entry(line));
         }
         let is_long = line.len() > PLAIN_BYTES_MAX;
         if !is_long && !line.ends_with('}') && is_from_systemd(line) {

@@ -6,9 +6,10 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 
 use super::files::{self, Written};
+use super::journal_tail::JournalTail;
 use super::record;
 use crate::process::{ProcessError, Run};
 
@@ -19,8 +20,6 @@ const TIMEOUT: Duration = Duration::from_secs(200);
 const UNITS: &str = "/etc/systemd/system";
 const PROPERTIES: &str =
     "LoadState,ActiveState,ActiveEnterTimestampMonotonic,MainPID,NRestarts,Result,UnitFileState,Job";
-/// Maximum length of a service's log, in bytes for each requested line.
-const LINE_BYTES: usize = 800;
 
 /// Whether systemd has loaded the unit's file.
 #[derive(Debug, Clone, PartialEq, Eq, strum::EnumString)]
@@ -202,14 +201,18 @@ impl Service {
         }
     }
 
-    /// The last lines of its log, at most 800 bytes each on average. `filter` removes what must not leave the unit,
-    /// and gets the lines before they are cut to that size.
+    /// The last lines of its log that `filter` keeps, at most 800 bytes each on average. The filter removes what must
+    /// not leave the unit. It gets the lines before they are counted or cut, so that noise displaces nothing.
     pub async fn journal_tail(&self, lines: usize, filter: fn(&str) -> String) -> Result<String> {
-        let count = lines.to_string();
-        let args = ["-u", &self.unit, "-n", &count, "--no-pager", "-o", "cat"];
-        let output = Run::new("journalctl").args(args).output().await;
-        let text = filter(&output.with_context(|| self.cannot("read the log of"))?.text());
-        Ok(text[text.ceil_char_boundary(text.len().saturating_sub(lines * LINE_BYTES))..].to_owned())
+        let mut tail = JournalTail::new(lines, filter);
+        let args = ["-u", &self.unit, "--reverse", "--no-pager", "-o", "cat"];
+        let ended = Run::new("journalctl").args(args).stream(&mut tail).await;
+        // A complete tail closes the pipe, which makes journalctl fail.
+        if !tail.is_complete() {
+            let output = ended.with_context(|| self.cannot("read the log of"))?;
+            ensure!(output.code == Some(0), "{}: {}", self.cannot("read the log of"), output.stderr.trim());
+        }
+        Ok(tail.into_text())
     }
 
     /// Up to 5000 lines of its log that follow the place in the file `cursor`, which is then updated. Without that

@@ -53,6 +53,14 @@ go.uber.org/zap.(*Logger).Panic(0x0?, {0x10, 0x3})
 }
 
 #[test]
+fn grpcs_routine_entries_are_dropped_but_its_warnings_stay() {
+    for caller in ["grpclog/grpclog.go:37", "zapgrpc/zapgrpc.go:178"] {
+        let entry = |level: &str| format!("{}\n", serde_json::json!({"level": level, "caller": caller}));
+        assert_eq!(without_values(&(entry("info") + &entry("warn"))), entry("warn"));
+    }
+}
+
+#[test]
 fn a_warning_keeps_everything_except_values_and_passwords() {
     for field in ["value", "Val", "PrevValue", "hashedPassword"] {
         let warning = |secret: &str| {
