@@ -1,14 +1,16 @@
 //! When a unit defragments its own member: in the window that `defrag_window` sets, if the member needs it and with the
 //! raft leader last, or for `defrag local=true`. Only in a healthy cluster of several members, in which nobody joins,
-//! leaves or is upgraded; locks make it one at a time. A window takes each member out of service at most once.
+//! leaves or changes its minor version; locks make it one at a time. A window takes each member out of service at most
+//! once.
 
-use etcd_charm_ports::etcd::{MemberId, MemberStatus};
+use etcd_charm_ports::etcd::{Member, MemberId, MemberStatus, Version};
 use etcd_charm_ports::juju::UnitName;
 
 use crate::decide::Next;
 use crate::decide::disasters::restoring;
 use crate::reason::Warning;
 use crate::step::{Step, StepKind};
+use crate::world::naming::unit_or_name;
 use crate::world::{World, room};
 
 const WINDOW_S: u64 = 3600;
@@ -27,25 +29,25 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         return None;
     }
     if let Some(why) = why_postponed(w, own) {
-        if last.postponed.as_deref() == Some(why) {
+        if last.postponed.as_ref() == Some(&why) {
             return None;
         }
-        return Next::unless_failed(w, Step::NotePostponedDefragmentation(why.to_owned()));
+        return Next::unless_failed(w, Step::NotePostponedDefragmentation(why));
     }
     Some(Next::Do(Step::Defragment))
 }
 
-fn why_postponed<'a>(w: &'a World, own: &MemberStatus) -> Option<&'a str> {
+fn why_postponed(w: &World, own: &MemberStatus) -> Option<String> {
     if w.last_known().len() == 1 {
-        return Some("a single member would stop serving; run the defrag action at a quiet time");
+        return Some("a single member would stop serving; run the defrag action at a quiet time".to_owned());
     }
-    if !is_calm(w) {
-        return Some("a member was unhealthy, joining, leaving, restarting or being upgraded");
+    if let Some(Obstacle { subject, state }) = obstacle(w) {
+        return Some(format!("{subject} was {state}"));
     }
     if own.raft_leader == Some(own.member) && w.etcd.fragmented.len() > 1 {
-        return Some("the raft leader waited for the other members");
+        return Some("the raft leader waited for the other members".to_owned());
     }
-    w.attempts.failed(StepKind::Defragment)
+    w.attempts.failed(StepKind::Defragment).map(str::to_owned)
 }
 
 /// The command that defragments all members in turn while clients use the others. It does not work during an alarm.
@@ -63,6 +65,9 @@ pub fn why_refused(w: &World) -> Option<String> {
     }
     if w.own_voter().is_none() || w.event.is_leaving() || restoring::is_replaced(w) {
         return Some(format!("{unit} has no serving member, or is being removed; see its status"));
+    }
+    if w.is_outdated() {
+        return Some("a member runs an etcd older than 3.4; upgrade it first".to_owned());
     }
     if let Some(paused) = w.awaited_pause() {
         return Some(format!("{paused} is paused; resume it first: {}", w.end_of_pause(paused)));
@@ -96,8 +101,8 @@ pub fn on_request(w: &World) -> Result<Step, String> {
     if let Some(unit) = unit_in_maintenance(w) {
         return Err(format!("{unit} is being defragmented"));
     }
-    if !is_calm(w) || w.is_outdated() {
-        return Err("a member is unhealthy, joining, leaving or being upgraded".to_owned());
+    if let Some(Obstacle { subject, state }) = obstacle(w) {
+        return Err(format!("{subject} is {state}"));
     }
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::enforce(w, &Next::Do(Step::Defragment));
@@ -123,17 +128,49 @@ pub fn disk_limit_bytes(w: &World, member: MemberId) -> Option<u64> {
     Some((20..=40).map(|exponent| 1 << exponent).take_while(fits).last().unwrap_or(0))
 }
 
-fn is_calm(w: &World) -> bool {
-    let members = w.members().unwrap_or_default();
-    let version = w.own_status().map(|own| &own.version);
-    let is_complete = w.peers.expected.as_ref().is_some_and(|units| units.len() == members.len());
-    members.len() > 1
-        && w.etcd.is_all_well()
-        && members.iter().all(|one| w.etcd.versions.get(&one.id) == version)
-        && is_complete
-        && w.peers.leaving.is_empty()
-        && w.host.half_done().is_none()
-        && w.host.server.restart_due.is_none()
+/// What keeps a member from being taken out of service.
+struct Obstacle {
+    subject: String,
+    state: &'static str,
+}
+
+/// Different patch versions are no obstacle, because a new unit installs the newest patch and the others keep theirs.
+fn obstacle(w: &World) -> Option<Obstacle> {
+    let found = |subject: &str, state| Some(Obstacle { subject: subject.to_owned(), state });
+    let Some(members) = w.members() else { return found("the cluster", "without a quorum") };
+    if let Some(learner) = members.iter().find(|member| member.learner) {
+        return found(&unit_or_name(w, learner), "joining");
+    }
+    if let Some(sick) = members.iter().find(|member| !w.is_healthy(member.id)) {
+        return found(&unit_or_name(w, sick), "unhealthy");
+    }
+    match w.etcd.alarms.known() {
+        None => return found("the list of alarms", "unreadable"),
+        Some(alarms) if !alarms.is_empty() => return found("an alarm", "raised"),
+        Some(_) => {}
+    }
+    if let Some(unit) = w.peers.leaving.first() {
+        return found(&unit.to_string(), "leaving");
+    }
+    if let Some(unit) = w.units_without_voter().next() {
+        return found(&unit.to_string(), "joining");
+    }
+    let Some(units) = &w.peers.expected else { return found("Juju's list of units", "unreadable") };
+    if units.len() != members.len() {
+        return found("a member", "without a unit");
+    }
+    if members.len() == 1 {
+        return found("this member", "the only one");
+    }
+    let own_minor = w.own_status().map(|own| own.version.minor_version());
+    let minor_of = |member: &Member| w.etcd.versions.get(&member.id).map(Version::minor_version);
+    if let Some(other) = members.iter().find(|member| minor_of(member) != own_minor) {
+        return found(&unit_or_name(w, other), "on another minor version of etcd");
+    }
+    if let Some(change) = w.host.half_done() {
+        return found(change, "unfinished");
+    }
+    w.host.server.restart_due.as_ref().and_then(|_| found("a restart of this member", "pending"))
 }
 
 /// When the window that is open has opened, or the next one does (Unix time, in seconds). So every check within
@@ -175,7 +212,7 @@ mod tests {
     use crate::decide::reports::publication::publication;
     use crate::decide::rig::worlds::{free, member, settled, three};
     use crate::options::Calendar;
-    use crate::world::{Health, OwnServer, Reading};
+    use crate::world::{Health, OwnServer, Reading, RestartDue};
 
     /// The first member is the raft leader, and it is 03:33.
     fn fragmented(own: u32, members: &[etcd_charm_ports::etcd::Member]) -> World {
@@ -287,6 +324,41 @@ mod tests {
         assert_eq!(published(2031), published(1100));
         assert_eq!(published(32)["lacks-defrag-space"].as_deref(), Some("0"));
         assert_eq!(published(32), published(5));
+    }
+
+    #[test]
+    fn different_patch_versions_prevent_nothing() {
+        let mut w = fragmented(1, &three());
+        w.etcd.versions.insert(MemberId(102), "3.4.36".parse().unwrap());
+        assert_eq!(crate::decide::next(&w), Next::Do(Step::Defragment));
+        assert_eq!(on_request(&w), Ok(Step::Defragment));
+    }
+
+    #[test]
+    fn each_refusal_names_its_cause() {
+        let refusal = |change: fn(&mut World)| {
+            let mut w = fragmented(1, &three());
+            change(&mut w);
+            on_request(&w).unwrap_err()
+        };
+        assert_eq!(
+            refusal(|w| drop(w.etcd.health.insert(MemberId(102), Health::Lagging))),
+            "etcd/2 is unhealthy"
+        );
+        assert_eq!(refusal(|w| w.peers.leaving.extend("etcd/2".parse())), "etcd/2 is leaving");
+        assert_eq!(
+            refusal(|w| w.peers.expected.as_mut().unwrap().extend("etcd/3".parse())),
+            "etcd/3 is joining"
+        );
+        assert_eq!(refusal(|w| w.peers.expected = None), "Juju's list of units is unreadable");
+        assert_eq!(
+            refusal(|w| w.etcd.versions.extend([(MemberId(100), "3.5.30".parse().unwrap())])),
+            "etcd/0 is on another minor version of etcd"
+        );
+        assert_eq!(
+            refusal(|w| w.host.server.restart_due = Some(RestartDue::default())),
+            "a restart of this member is pending"
+        );
     }
 
     #[test]
