@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use etcd_charm_ports::etcd::{self, Client, Credentials, Member, MemberId, Taken};
 use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::state::healed::Healed;
 use etcd_charm_rules::step::Removal;
@@ -18,7 +19,7 @@ use super::{StepError, compare_before, restart_lock};
 use crate::observe;
 use crate::servers::Servers;
 
-/// Time for a member to serve a read under a new raft leader.
+/// Time for a member to learn of a new raft leader, or to serve a read under it.
 const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Changes go through a server with a quorum behind it: this unit's own if it votes, otherwise another's.
@@ -178,12 +179,31 @@ pub(crate) async fn move_leadership_from(
 ) -> Result<(), StepError> {
     let Some(to) = observe::fastest(candidates, &credentials(world)?).await else { return Ok(()) };
     match leader.move_leader(to).await {
-        Ok(()) => tracing::info!("transferred raft leadership to member {to}"),
+        Ok(()) => {
+            tracing::info!("transferred raft leadership to member {to}");
+            await_followers(world, to).await;
+        }
         // An election got there first: another member leads, as intended.
         Err(etcd::Error::NotLeader) => {}
         Err(error) => return Err(error.into()),
     }
     Ok(())
+}
+
+/// A member with a slow disk learns of the new leader a moment later, and a check of the members' health would take that
+/// for a fault. This only gives the healthy members time: the caller's next check judges them.
+async fn await_followers(world: &World, leader: MemberId) {
+    let healthy = world.last_known().iter().filter(|member| world.is_healthy(member.id));
+    let waits = healthy.map(async |member| {
+        let follows = async || match observe::status_of(member, &world.host).await {
+            Some(status) if status.raft_leader != Some(leader) => Err(()),
+            Some(_) | None => Ok(()),
+        };
+        if insist(NEW_LEADER_TIMEOUT, follows).await.is_err() {
+            tracing::debug!("member {} does not follow the new raft leader yet", member.id);
+        }
+    });
+    join_all(waits).await;
 }
 
 /// Confirms that the others have a quorum under the raft leader to which this member has just handed over. The metrics

@@ -83,6 +83,17 @@ pub fn on_request(model: &Model, command: &str) {
     assert!(!model.log().contains("requests to this member will wait"));
 }
 
+/// A follower that needs 300 ms for each sync learns of the action's leadership transfer later than the others.
+pub fn beside_a_slow_disk(model: &Model) {
+    let units = model.units("etcd");
+    let leader = model.raft_leader(&units);
+    let follower = units.iter().find(|unit| **unit != leader).unwrap();
+    let tracer = Tracer::attach(model, follower, "fdatasync", "300ms");
+    let results = model.run_action(&leader, &["defrag"]);
+    tracer.release();
+    assert_eq!(results["members"].as_object().unwrap().len(), units.len(), "{results}");
+}
+
 /// `restart defrag=true` must replace both the server and the database file.
 pub fn after_restart(model: &Model, unit: &str) {
     let server = model.server_pid(unit);
@@ -97,28 +108,37 @@ pub fn created(model: &Model, unit: &str) -> String {
     model.shell(unit, &format!("stat -c '%i %W' {DATA}/member/snap/db"))
 }
 
-/// A defragmentation of [`UNIT`] that is held just before etcd replaces its database, as if that were large.
-struct Held<'a> {
+/// Delays some system calls of a unit's etcd until it is released.
+struct Tracer<'a> {
     model: &'a Model,
-    tracer: Child,
+    unit: &'a str,
+    process: Child,
 }
 
-impl Held<'_> {
-    fn start(model: &Model, trigger: impl FnOnce()) -> Held<'_> {
-        let hold = "strace -f -o /run/held -p $(pgrep -x etcd) -e trace=/^rename \
-                -e inject=/^rename:delay_enter=600s 2>/run/tracer & \
-                within '[ -e /run/release ]'; kill -9 $!; rm /run/release /run/held /run/tracer";
-        let tracer = model.watch(UNIT, hold);
-        wait_until("strace", || model.shell(UNIT, "cat /run/tracer || true").contains("attached"));
-        trigger();
-        wait_until("the defragmentation", || model.shell(UNIT, "cat /run/held").contains("db.tmp"));
-        Held { model, tracer }
+impl<'a> Tracer<'a> {
+    fn attach(model: &'a Model, unit: &'a str, calls: &str, delay: &str) -> Tracer<'a> {
+        let trace = format!(
+            "strace -f -o /run/held -p $(pgrep -x etcd) -e trace={calls} \
+             -e inject={calls}:delay_enter={delay} 2>/run/tracer & \
+             within '[ -e /run/release ]'; kill -9 $!; rm /run/release /run/held /run/tracer"
+        );
+        let process = model.watch(unit, &trace);
+        wait_until("strace", || model.shell(unit, "cat /run/tracer || true").contains("attached"));
+        Tracer { model, unit, process }
     }
 
     fn release(mut self) {
-        self.model.shell(UNIT, "touch /run/release");
-        assert!(self.tracer.wait().unwrap().success());
+        self.model.shell(self.unit, "touch /run/release");
+        assert!(self.process.wait().unwrap().success());
     }
+}
+
+/// Holds a defragmentation of [`UNIT`] just before etcd replaces its database, as if that were large.
+fn hold(model: &Model, trigger: impl FnOnce()) -> Tracer<'_> {
+    let tracer = Tracer::attach(model, UNIT, "/^rename", "600s");
+    trigger();
+    wait_until("the defragmentation", || model.shell(UNIT, "cat /run/held").contains("db.tmp"));
+    tracer
 }
 
 fn accepts_clients_from(model: &Model, client_unit: &str) -> bool {
@@ -130,9 +150,8 @@ fn accepts_clients_from(model: &Model, client_unit: &str) -> bool {
 pub fn the_port_is_closed_and_a_killed_action_leaves_nothing(model: &Model) {
     assert!(accepts_clients_from(model, "etcd/0"));
     let mut action = None;
-    let held = Held::start(model, || {
-        action = Some(model.start(&[&["run", "--wait=5m", UNIT][..], &LOCAL].concat()))
-    });
+    let held =
+        hold(model, || action = Some(model.start(&[&["run", "--wait=5m", UNIT][..], &LOCAL].concat())));
     assert!(!accepts_clients_from(model, "etcd/0"), "the port filter does nothing");
     model.shell(UNIT, "kill -9 $(pgrep -x dispatch)");
     held.release();
@@ -155,8 +174,8 @@ mod long {
     on_kinds!(a_busy_member_shrinks_and_keeps_voting: NEXT; ALL);
     on_kinds!(a_member_comes_back_from_an_interrupted_defragmentation: OLD; ALL);
 
-    fn hold_in_window(model: &Model) -> Held<'_> {
-        Held::start(model, || {
+    fn hold_in_window(model: &Model) -> Tracer<'_> {
+        hold(model, || {
             // With this schedule, the open window always began an hour ago.
             model.run(&["config", "etcd", "defrag_window=* * * * *"]);
         })

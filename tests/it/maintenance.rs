@@ -29,6 +29,7 @@ fn a_healthy_cluster_is_maintained(kind: Kind) {
     a_snapshot_holds_the_data_and_is_private(&model, kind);
     a_support_bundle_has_no_secrets(&model);
     defragmenting_does_not_stop_clients(&model);
+    defragmenting::beside_a_slow_disk(&model);
     defragmenting::the_port_is_closed_and_a_killed_action_leaves_nothing(&model);
     a_member_that_cannot_be_defragmented_is_not_restarted(&model);
     another_units_full_disk_is_left_alone(&model);

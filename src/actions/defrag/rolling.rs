@@ -99,6 +99,11 @@ impl<'a> Rolling<'a> {
                 self.output.push("A hook has ended the NOSPACE alarm".to_owned());
                 break;
             }
+            // The members' health matters only while one of them is still to be taken out of service.
+            if now.members().is_some_and(|members| members.iter().all(|member| visited.contains(&member.id)))
+            {
+                break;
+            }
             let Targets { members, skipped } = targets(&now)?;
             if !skipped.is_empty() {
                 self.results
