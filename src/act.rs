@@ -36,10 +36,12 @@ use anyhow::Result;
 pub(crate) use backups::{await_backup_report, tell_service};
 pub use comparing::compare_before;
 pub use config_change::reopen;
+pub(crate) use defragment::own_member as defragment_own_member;
 pub(crate) use defragment::{
     LOOK_FIRST, clean_up_killed_defragmentation, defragment, why_no_room_to_defragment,
     why_no_room_while_serving,
 };
+pub(crate) use drain::Clients;
 use etcd_charm_backups::snapshot::restoring::swap;
 use etcd_charm_ports::host;
 use etcd_charm_ports::juju::Tools;
@@ -139,7 +141,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS, || Ok(())).await?),
         Step::MakeDataDirectories => Ok(files::make_data_directories(&world.host.disk.place)?),
         Step::RewriteDatabase => defragment::rewrite_database(world).await,
-        Step::Defragment => Box::pin(defragment::own_member(world, tools)).await,
+        Step::Defragment => Box::pin(defragment::own_member(world, tools)).await.map(drop),
         Step::NotePostponedDefragmentation(why) => {
             Ok(world.host.member.defragmentation.save_postponed(why)?)
         }

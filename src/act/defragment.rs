@@ -14,6 +14,7 @@ use etcd_charm_rules::step::Step;
 use etcd_charm_rules::world::restart_safety::{may_hold_lock, why_not_restart};
 use etcd_charm_rules::world::{World, room};
 
+use super::drain::Clients;
 use super::membership::{another, own};
 use super::restart::while_running;
 use super::{StepError, drain};
@@ -29,7 +30,7 @@ const INTERRUPTED: &str = "the attempt was interrupted";
 const STILL_FRAGMENTED: &str = "the file is fragmented again; choose a quieter time";
 
 /// Defragments this unit's member, and records the outcome.
-pub(super) async fn own_member(world: &World, tools: &Tools) -> Result<(), StepError> {
+pub(crate) async fn own_member(world: &World, tools: &Tools) -> Result<Clients, StepError> {
     let mut attempt = world.host.member.defragmentation.clone();
     let outcome = under_locks(world, async |status| {
         confirm_members(world).await?;
@@ -37,7 +38,9 @@ pub(super) async fn own_member(world: &World, tools: &Tools) -> Result<(), StepE
         tools.status_set(&progress.status()).await.context("cannot set the status")?;
         attempt.started_s = Some(clock::now_s());
         attempt.save_with(Some(INTERRUPTED.to_owned()))?;
-        in_planned_stop(status, Box::pin(drain::without_clients(world, shrink(world)))).await
+        let drained = Box::pin(drain::without_clients(world, shrink(world)));
+        let (shrunk, clients) = in_planned_stop(status, drained).await?;
+        shrunk.map(|()| clients)
     })
     .await;
     if !matches!(outcome, Err(StepError::Retry(_)))
@@ -50,10 +53,10 @@ pub(super) async fn own_member(world: &World, tools: &Tools) -> Result<(), StepE
 
 /// The maintenance lock keeps actions away, the database's lock snapshots, and the restart lock upgrades and other
 /// units. All are held through another member, which keeps serving.
-async fn under_locks(
+async fn under_locks<T>(
     world: &World,
-    work: impl AsyncFnOnce(&MemberStatus) -> Result<(), StepError>,
-) -> Result<(), StepError> {
+    work: impl AsyncFnOnce(&MemberStatus) -> Result<T, StepError>,
+) -> Result<T, StepError> {
     let status = world.own_voter().context("this unit's member is not responding")?;
     if let Some(why) = why_no_room_while_serving(world, status) {
         return Err(StepError::Failed(why));
@@ -118,15 +121,12 @@ async fn confirm_members(world: &World) -> Result<(), StepError> {
 }
 
 /// Keeps Nagios quiet for as long as the member may take to defragment and catch up.
-async fn in_planned_stop(
-    status: &MemberStatus,
-    work: impl Future<Output = Result<(), StepError>>,
-) -> Result<(), StepError> {
+async fn in_planned_stop<T>(status: &MemberStatus, work: impl Future<Output = T>) -> Result<T> {
     let deadline_s = clock::now_s() + (patience(status.db_size_bytes) + CATCH_UP).as_secs();
     record::write_file(PLANNED_STOP_FILE, deadline_s.to_string(), 0o644)?;
     let outcome = work.await;
     record::remove(PLANNED_STOP_FILE)?;
-    outcome
+    Ok(outcome)
 }
 
 /// Removes the port filter's table and the marker for Nagios, if a killed hook or action has left them behind.

@@ -10,20 +10,37 @@ use etcd_charm_rules::world::World;
 
 use super::membership::own;
 
+/// What happened to the member's clients.
+#[derive(Debug)]
+pub(crate) enum Clients {
+    /// They were disconnected, and could not return during the work.
+    Moved,
+    /// They stayed connected, for this reason.
+    Stayed(String),
+}
+
+impl Clients {
+    fn stay(error: &anyhow::Error) -> Clients {
+        tracing::warn!("requests to this member will wait: {error:#}");
+        Clients::Stayed(format!("{error:#}"))
+    }
+}
+
 /// The work is also done on a machine that cannot keep clients away, because delayed requests cost less than a full
 /// database.
-pub(super) async fn without_clients<T>(world: &World, work: impl Future<Output = T>) -> T {
+pub(super) async fn without_clients<T>(world: &World, work: impl Future<Output = T>) -> (T, Clients) {
     let filter = match close_client_port(world).await {
         Ok(filter) => filter,
         Err(error) => {
-            tracing::warn!("cannot close the client port, so requests to this member will wait: {error:#}");
-            return work.await;
+            let clients = Clients::stay(&error.context("cannot close the client port"));
+            return (work.await, clients);
         }
     };
-    if let Err(error) = filter.close_connections().await {
-        tracing::warn!("cannot disconnect the clients, so requests to this member will wait: {error:#}");
-    }
-    filter.hold_during(work).await
+    let clients = match filter.close_connections().await {
+        Ok(()) => Clients::Moved,
+        Err(error) => Clients::stay(&error.context("cannot disconnect the clients")),
+    };
+    (filter.hold_during(work).await, clients)
 }
 
 async fn close_client_port(world: &World) -> Result<PortFilter> {

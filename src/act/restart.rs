@@ -48,10 +48,10 @@ pub(super) async fn under_restart_lock(
 }
 
 /// Does the same for work during which the server runs but serves nothing.
-pub(super) async fn while_running(
+pub(super) async fn while_running<T>(
     world: &World,
-    work: impl AsyncFnOnce() -> Result<(), StepError>,
-) -> Result<(), StepError> {
+    work: impl AsyncFnOnce() -> Result<T, StepError>,
+) -> Result<T, StepError> {
     rolling(world, RestartKind::Change, Server::KeepsRunning, work).await
 }
 
@@ -62,12 +62,12 @@ enum Server {
     KeepsRunning,
 }
 
-async fn rolling(
+async fn rolling<T>(
     world: &World,
     kind: RestartKind,
     server: Server,
-    restart: impl AsyncFnOnce() -> Result<(), StepError>,
-) -> Result<(), StepError> {
+    restart: impl AsyncFnOnce() -> Result<T, StepError>,
+) -> Result<T, StepError> {
     match dependents(world, kind) {
         Dependents::Alone => return restart().await,
         Dependents::Unknown(why) if has_waited_for_quorum(world) => return Err(StepError::Failed(why)),

@@ -103,20 +103,16 @@ pub(super) async fn come_back(call: Call<'_>, world: &World, failure: &str) -> R
     }
 }
 
-/// Returns the step to perform, or why the action has to wait.
-type Plan = fn(&World) -> Result<Step, String>;
-
-/// Performs the planned step once the other members allow it, and updates the status.
-pub(super) async fn perform_in_turn(
+/// Repeats `work` on the current world until the other members allow it, and updates the status.
+pub(super) async fn perform_in_turn<T>(
     call: Call<'_>,
     seen: &Seen,
-    plan: Plan,
     timeout: Duration,
-) -> Result<(), StepError> {
+    work: impl AsyncFn(&World) -> Result<T, StepError>,
+) -> Result<T, StepError> {
     let attempt = async || {
         let world = Box::pin(current_world(&seen.facts, call.tools)).await?;
-        let step = plan(&world).map_err(StepError::Retry)?;
-        Box::pin(act::perform(&step, &world, call.tools)).await
+        Box::pin(work(&world)).await
     };
     let outcome = in_turn(call, timeout, attempt).await;
     // After a failure this also releases the restart lock.

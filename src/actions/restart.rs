@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result, bail};
 use etcd_charm_rules::decide::members::pause_plan;
 use etcd_charm_rules::decide::server::defragmentation;
+use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
@@ -42,7 +43,11 @@ pub(super) async fn run(call: Call<'_>, seen: &Seen, given: &Parameters) -> Resu
 }
 
 async fn restart(call: Call<'_>, seen: &Seen, timeout: Duration) -> Result<Report> {
-    match perform_in_turn(call, seen, pause_plan::restart, timeout).await {
+    let restart = async |now: &World| {
+        let step = pause_plan::restart(now).map_err(StepError::Retry)?;
+        act::perform(&step, now, call.tools).await
+    };
+    match perform_in_turn(call, seen, timeout, restart).await {
         Ok(()) => Ok(output(format!("{} has restarted and caught up", seen.world.unit))),
         Err(StepError::Retry(why)) => {
             bail!("etcd was not restarted: {why}; retry once all units are active")

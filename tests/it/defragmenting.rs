@@ -160,7 +160,17 @@ pub fn the_port_is_closed_and_a_killed_action_leaves_nothing(model: &Model) {
     model.check(UNIT);
     assert_eq!(model.shell(UNIT, &format!("test ! -e {PLANNED_STOP} && nft list tables")), "");
     // The unit takes over the locks of its killed action.
-    model.run_action(UNIT, &LOCAL);
+    assert_eq!(model.run_action(UNIT, &LOCAL)["warning"], Value::Null);
+}
+
+pub fn a_failed_port_filter_is_in_the_result(model: &Model) {
+    model.shell(UNIT, "ln -s /bin/false /usr/local/sbin/nft");
+    let warning = model.run_action(UNIT, &LOCAL)["warning"].to_string();
+    model.shell(UNIT, "rm /usr/local/sbin/nft");
+    assert!(
+        warning.contains("requests to the member had to wait; cannot close the client port"),
+        "{warning}"
+    );
 }
 
 mod long {

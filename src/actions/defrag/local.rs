@@ -8,7 +8,7 @@ use etcd_charm_ports::host::disk::human;
 use etcd_charm_rules::decide::server::defragmentation;
 use etcd_charm_rules::world::World;
 
-use crate::act::StepError;
+use crate::act::{self, Clients, StepError};
 use crate::actions::call::{Call, Seen};
 use crate::actions::cluster::own_client;
 use crate::actions::pause::{TURN_MAX, output, perform_in_turn};
@@ -23,21 +23,29 @@ pub(in crate::actions) async fn run(call: Call<'_>, seen: &Seen) -> Result<Repor
     let before =
         world.own_status().context("this unit's member is not responding")?.db_size_bytes.unsigned_abs();
     call.tools.progress(&format!("defragmenting {unit}, {}, in its turn", human(before))).await;
-    match perform_in_turn(call, seen, defragmentation::on_request, turn_timeout(world)).await {
-        Ok(()) => {}
+    let defragment = async |now: &World| {
+        defragmentation::on_request(now).map_err(StepError::Retry)?;
+        act::defragment_own_member(now, call.tools).await
+    };
+    let clients = match perform_in_turn(call, seen, turn_timeout(world), defragment).await {
+        Ok(clients) => clients,
         Err(StepError::Retry(why)) => {
             bail!("the database was not defragmented: {why}; retry once all units are active")
         }
         Err(why) => bail!("{why}"),
-    }
+    };
     let after =
         database_bytes(world).await.map_or_else(|error| format!("unknown: {error:#}"), |it| it.to_string());
     let mut report = output(format!("{unit} was defragmented and has caught up"));
     report.results.insert("before-bytes".to_owned(), before.to_string());
     report.results.insert("after-bytes".to_owned(), after);
-    if !world.host.software.has_nftables {
-        let warning = "requests to the member had to wait; install the nftables package to avoid that";
-        report.results.insert("warning".to_owned(), warning.to_owned());
+    if let Clients::Stayed(why) = clients {
+        let detail = if world.host.software.has_nftables {
+            &why
+        } else {
+            "install the nftables package to avoid that"
+        };
+        report.results.insert("warning".to_owned(), format!("requests to the member had to wait; {detail}"));
     }
     Ok(report)
 }

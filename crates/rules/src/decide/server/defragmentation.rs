@@ -93,8 +93,8 @@ pub fn why_restart_refused(w: &World) -> Option<String> {
     why_refused(w)
 }
 
-/// The step for `defrag local=true`, or why the action has to wait.
-pub fn on_request(w: &World) -> Result<Step, String> {
+/// Allows `defrag local=true` to defragment this unit's member now, or says why the action has to wait.
+pub fn on_request(w: &World) -> Result<(), String> {
     if let Some(why) = why_refused(w) {
         return Err(why);
     }
@@ -106,7 +106,7 @@ pub fn on_request(w: &World) -> Result<Step, String> {
     }
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::enforce(w, &Next::Do(Step::Defragment));
-    Ok(Step::Defragment)
+    Ok(())
 }
 
 /// `None` if this member's disk has room for a defragmentation. Otherwise the most data in use that it has room for,
@@ -239,7 +239,7 @@ mod tests {
         let mut w = fragmented(1, &three());
         w.host.member.defragmentation.started_s = Some(w.now_s - 600);
         w.host.member.defragmentation.failure = Some("timed out".into());
-        assert_eq!(on_request(&w), Ok(Step::Defragment));
+        assert_eq!(on_request(&w), Ok(()));
         for _ in 0..24 {
             assert_eq!(next(&w), None);
             assert_eq!(note(&w), Some(Warning::NotDefragmented { why: "timed out".into() }));
@@ -280,7 +280,7 @@ mod tests {
     fn a_member_that_the_quorum_needs_is_defragmented_but_not_restarted() {
         let w = fragmented(1, &three()[..2]);
         assert_eq!(crate::decide::next(&w), Next::Do(Step::Defragment));
-        assert_eq!(on_request(&w), Ok(Step::Defragment));
+        assert_eq!(on_request(&w), Ok(()));
         assert!(why_restart_refused(&w).unwrap().ends_with("juju run etcd/1 defrag local=true --wait=30m"));
         assert_eq!(local_command(&w).unwrap(), "juju run etcd/0 etcd/1 defrag local=true --wait=30m");
     }
@@ -289,7 +289,7 @@ mod tests {
     fn a_request_waits_for_other_members_but_not_for_an_alarm() {
         let mut w = fragmented(0, &three());
         w.etcd.fragmented.clear();
-        assert_eq!(on_request(&w), Ok(Step::Defragment));
+        assert_eq!(on_request(&w), Ok(()));
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
         assert!(on_request(&w).is_err());
         assert_eq!(why_refused(&w), None);
@@ -331,7 +331,7 @@ mod tests {
         let mut w = fragmented(1, &three());
         w.etcd.versions.insert(MemberId(102), "3.4.36".parse().unwrap());
         assert_eq!(crate::decide::next(&w), Next::Do(Step::Defragment));
-        assert_eq!(on_request(&w), Ok(Step::Defragment));
+        assert_eq!(on_request(&w), Ok(()));
     }
 
     #[test]
