@@ -2,12 +2,14 @@
 //! record of members whose data differs.
 
 use std::io::{self, Write as _};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use etcd_charm_backups::catalog::keys;
 use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::format::codec::Keys;
+use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::decide::reports::checkup::{self, Check, Kubernetes, Measured, MissingKey, Stored};
 use etcd_charm_rules::world::backups::Location;
@@ -57,6 +59,7 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
     );
     let measured = Measured {
         sync,
+        is_in_lxd: is_in_lxd(),
         is_store_shared,
         stored: stored.into(),
         missing_keys: missing_keys.into(),
@@ -131,6 +134,12 @@ pub(super) async fn kubernetes(world: &World) -> Result<Kubernetes> {
     }
     let has_objects = client.has_key("/registry/namespaces/kube-system").await?;
     Ok(if has_objects { Kubernetes::NotCompacting } else { Kubernetes::Absent })
+}
+
+/// systemd records the kind of a container. A virtual machine shows only in the socket of LXD's agent.
+fn is_in_lxd() -> bool {
+    let container = files::text("/run/systemd/container").ok().flatten();
+    container.is_some_and(|kind| kind.trim() == "lxc") || Path::new("/dev/lxd/sock").exists()
 }
 
 /// Runs a measurement on a thread of its own and with a time limit, since a disk that hangs, or a share that has gone

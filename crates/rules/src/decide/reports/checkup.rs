@@ -23,6 +23,8 @@ use etcd_charm_ports::etcd::Users;
 pub struct Measured {
     /// The 99th percentile of the time for a write to reach the data's disk.
     pub sync: Reading<Duration>,
+    /// The machine is an LXD instance.
+    pub is_in_lxd: bool,
     /// The directory for backups is on a network file system.
     pub is_store_shared: Reading<bool>,
     /// This application's full backups and segments in the backup store.

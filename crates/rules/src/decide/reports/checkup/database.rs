@@ -33,6 +33,10 @@ pub(super) fn disk(w: &World, measured: &Measured) -> Option<Finding> {
     let unit = &w.unit;
     let slow = format!("a disk sync takes up to {time_ms} ms on {unit}, but etcd recommends under 10 ms");
     Some(match w.storage {
+        // LXD's storage pools provide no block device, which the charm's storage needs.
+        None if measured.is_in_lxd => {
+            Finding::new(format!("{slow}; move its LXD instance to a storage pool with faster disks"))
+        }
         None => Finding::new(format!("{slow}; choose a storage pool with faster disks"))
             .command(format!("juju add-storage {unit} data=POOL")),
         Some(_) => Finding::new(format!("{slow}; replace that unit with one that has a faster disk")),

@@ -32,6 +32,7 @@ impl Scene {
         w.etcd.links.0 = ids().map(|id| (id, ids().collect())).collect();
         let measured = Measured {
             sync: Reading::Known(Duration::from_millis(10)),
+            is_in_lxd: false,
             is_store_shared: Reading::Known(true),
             stored: Reading::Known(Stored { encrypted: 3, plain: 0 }),
             missing_keys: Reading::Known(Vec::new()),
@@ -226,6 +227,8 @@ fn a_slow_disk_is_told_to_get_storage() {
     scene.measured.sync = Reading::Known(Duration::from_millis(25));
     let told = scene.told("disk");
     assert!(told.contains("25 ms on etcd/0") && told.contains("juju add-storage etcd/0 "), "{told}");
+    scene.measured.is_in_lxd = true;
+    assert!(scene.told("disk").ends_with("move its LXD instance to a storage pool with faster disks"));
 }
 
 #[test]
