@@ -1,6 +1,7 @@
 //! Who is a member of the cluster: joining, pausing, leaving, and members whose data cannot be used.
 
 pub mod divergence;
+pub(crate) mod divergence_remedy;
 pub mod etcd_users;
 mod first_start;
 pub(crate) mod healing;

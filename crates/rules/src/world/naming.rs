@@ -3,6 +3,7 @@
 use etcd_charm_ports::etcd::{Member, host_of};
 use etcd_charm_ports::juju::UnitName;
 
+use super::comparison::Divergence;
 use super::{Peer, World};
 
 /// `etcd/2 (10.0.0.3)`
@@ -31,6 +32,18 @@ pub fn unit_of(w: &World, member: &Member) -> String {
 /// `etcd/2`, for a report. A member that no unit is known for keeps its own name.
 pub fn unit_or_name(w: &World, member: &Member) -> String {
     known_unit(w, member).map_or_else(|| called(w, member), |unit| unit.to_string())
+}
+
+/// The units of the members that a majority has found wrong.
+pub(crate) fn odd_units(w: &World, divergence: &Divergence) -> Vec<String> {
+    if w.last_known().is_empty() {
+        let others = w.peers.visible().map(|(unit, peer)| (unit, peer.record.member));
+        let published = others.chain([(&w.unit, w.own_record().member)]);
+        let odd = published.filter(|(_, member)| member.is_some_and(|id| divergence.names(id)));
+        return odd.map(|(unit, _)| unit.to_string()).collect();
+    }
+    let odd = w.last_known().iter().filter(|member| divergence.names(member.id));
+    odd.map(|member| unit_of(w, member)).collect()
 }
 
 fn known_unit(w: &World, member: &Member) -> Option<UnitName> {

@@ -3,11 +3,13 @@
 use etcd_charm_ports::times;
 use etcd_charm_ports::tls::{self, DAY_S, Validity};
 
-use super::people::DAYS_MAX;
 use crate::relations::access::{Grant, Holder};
 use crate::world::World;
 use crate::world::limits::CERTIFICATE_WARNING_DAYS;
 
+/// The longest lifetime of a person's certificate, in days: three years. A CA has more than that left when its
+/// successor is created.
+pub(super) const DAYS_MAX: i64 = 1095;
 /// A certificate that was issued for at most this many days is meant to expire.
 const TEMPORARY_DAYS: i64 = 30;
 /// A certificate that nobody has renewed this many days after its expiry is no longer in use.

@@ -2,15 +2,12 @@
 
 use etcd_charm_ports::tls::{COMMON_NAME_CHARACTERS, Certificate};
 
+use super::expiry::DAYS_MAX;
 use super::{grants, requests, trust, users};
 use crate::relations::access::{AccessList, Grant, Holder};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, generation};
 use crate::world::World;
-
-/// The longest lifetime of a person's certificate, in days: three years. A CA has more than that left when its
-/// successor is created.
-pub(super) const DAYS_MAX: i64 = 1095;
 
 const NOT_YET: &str =
     "the members do not trust the client CA yet; see juju status, and run this action again afterwards";

@@ -8,105 +8,30 @@ use etcd_charm_ports::etcd::{Member, MemberId};
 
 use crate::decide::data::storage;
 use crate::decide::disasters::restoring;
-use crate::decide::members::healing;
+use crate::decide::members::{divergence_remedy, healing};
 use crate::decide::versions::outdated;
-use crate::decide::wording::voters;
-use crate::decide::{Next, advice, wording};
+use crate::decide::{Next, wording};
 use crate::reason::{HealthReason, Reason};
 use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::step::{Removal, Step, StepKind};
 use crate::world::comparison::{Comparison, Divergence, Verdict};
 use crate::world::consistency::{self, Planned};
-use crate::world::naming::unit_of;
+use crate::world::naming::{odd_units, unit_of};
 use crate::world::{Data, World, quorum};
 
 pub(crate) fn status(w: &World) -> Option<Reason> {
     Some(reason(w, w.etcd.divergence.as_ref()?))
 }
 
-/// The units of the members that a majority has found wrong.
-pub(crate) fn odd_units(w: &World, divergence: &Divergence) -> Vec<String> {
-    if w.last_known().is_empty() {
-        let others = w.peers.visible().map(|(unit, peer)| (unit, peer.record.member));
-        let published = others.chain([(&w.unit, w.own_record().member)]);
-        let odd = published.filter(|(_, member)| member.is_some_and(|id| divergence.names(id)));
-        return odd.map(|(unit, _)| unit.to_string()).collect();
-    }
-    let odd = w.last_known().iter().filter(|member| divergence.names(member.id));
-    odd.map(|member| unit_of(w, member)).collect()
-}
-
 /// Who differs, and what to do.
 pub fn reason(w: &World, divergence: &Divergence) -> Reason {
     let units = odd_units(w, divergence);
-    let remedy = remedy(w, divergence);
+    let remedy = divergence_remedy::next_step(w, divergence);
     Reason::Health(if units.is_empty() {
         HealthReason::NoMajority { remedy }
     } else {
         HealthReason::Diverged { who: joined(&units, " and "), remedy }
     })
-}
-
-/// The next step towards members with the same data. It never costs the quorum.
-pub(super) fn remedy(w: &World, divergence: &Divergence) -> Advice {
-    let Some(members) = w.members() else {
-        return advise!("bring the quorum back first; {}", advice::see_others());
-    };
-    let mut odd = members.iter().filter(|member| divergence.names(member.id)).peekable();
-    if odd.peek().is_none() {
-        return choice(w);
-    }
-    let removable = odd
-        .filter(|member| quorum::why_not_remove(member.id, members, &w.etcd.health, &w.etcd.links).is_none());
-    let are_all_up = voters(members).all(|member| w.is_healthy(member.id));
-    // A departing member removes itself, but only once most remaining units have the right data.
-    match removable.min_by_key(|member| w.is_leaving(member)) {
-        Some(member) if !w.is_leaving(member) => Remedy::ReplaceData(unit_of(w, member)).into(),
-        Some(member) if are_all_up => Remedy::SeeStatus(unit_of(w, member)).into(),
-        _ => about_missing(w),
-    }
-}
-
-/// The operator chooses, unless a comparison of all voters may still find a majority. A member whose data is discarded
-/// rejoins only once the raft leader's data is known to be right: see [`before_joining`].
-fn choice(w: &World) -> Advice {
-    if voters(w.last_known()).count() <= 2 {
-        return Remedy::ChooseData.into();
-    }
-    if voters(w.last_known()).any(|member| !w.is_healthy(member.id)) {
-        return about_missing(w);
-    }
-    if consistency::has_unexplained_sign(w) {
-        return Remedy::Checkup(w.unit.clone()).into();
-    }
-    advise!(
-        "{}; each time, choose from the largest group with the same wrong data, or it may become the majority",
-        Remedy::ChooseData
-    )
-}
-
-/// How to bring back the voters that are down. A member that has missed writes ignores a compaction at the others'
-/// revision, so the compaction goes through each member that may be the diverged one.
-fn about_missing(w: &World) -> Advice {
-    let (running, missing): (Vec<&Member>, Vec<&Member>) =
-        voters(w.last_known()).partition(|member| w.is_healthy(member.id));
-    let checks = missing.into_iter().map(|member| {
-        let unit = unit_of(w, member);
-        let is_down = w.contact(&member.name).is_some_and(|contact| !contact.is_there());
-        Advice::from(if is_down { Remedy::CheckMachine(unit) } else { Remedy::SeeStatus(unit) })
-    });
-    let bring_back = advise!("bring all members back first ({})", Advice::list(checks));
-    let is_cleared = |member: &Member| w.etcd.divergence.as_ref().is_some_and(|it| it.clears(member.id));
-    let suspects = running.into_iter().filter(|member| !is_cleared(member));
-    let compactions = Advice::list(suspects.map(|member| Remedy::Compact(unit_of(w, member)).into()));
-    if compactions.is_empty() {
-        return bring_back;
-    }
-    advise!(
-        "{}; a member that reports a data inconsistency will be able to start after you run: {}",
-        bring_back,
-        compactions
-    )
 }
 
 /// Compares the members on a sign of a difference, once in a run.
@@ -185,7 +110,7 @@ pub fn plan(w: &World, comparison: &Comparison, is_forced: bool) -> Result<Vec<S
         });
     }
     if let Some(why) = quorum::why_not_remove(own, w.last_known(), &w.etcd.health, &w.etcd.links) {
-        return Err(advise!("{why}; {}", about_missing(w)));
+        return Err(advise!("{why}; {}", divergence_remedy::about_missing(w)));
     }
     let is_outvoted =
         !majority.is_empty() && (matches!(verdict, Verdict::Diverged(_)) || w.own_status().is_none());
@@ -201,7 +126,7 @@ pub fn plan(w: &World, comparison: &Comparison, is_forced: bool) -> Result<Vec<S
         (Verdict::Unknown(why), _) => {
             return Err(advise!("{why}; {} once that is resolved", Remedy::RunAgain));
         }
-        _ => return Err(advise!("no majority agrees on the data: {}", choice(w))),
+        _ => return Err(advise!("no majority agrees on the data: {}", divergence_remedy::choice(w))),
     }
     if !w.event.is_leaving()
         && let Some(Next::Done(reason)) = storage::why_no_room_to_join(w)

@@ -4,12 +4,12 @@
 use etcd_charm_ports::etcd::PortAnswer;
 use etcd_charm_ports::juju::UnitName;
 
-use super::divergence;
 use crate::decide::{Next, advice};
 use crate::reason::{HealthReason, Reason};
 use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::step::{Step, StepKind};
 use crate::world::consistency::StartupCheck;
+use crate::world::naming::odd_units;
 use crate::world::quorum::quorum;
 use crate::world::{Service, World};
 
@@ -35,16 +35,6 @@ pub(crate) fn status(w: &World) -> Option<Reason> {
     Some(HealthReason::Unverified { why, remedy }.into())
 }
 
-/// What to do while the check keeps this unit's server from starting.
-pub(crate) fn remedy(w: &World) -> Advice {
-    match (w.members(), &w.etcd.divergence) {
-        (None, _) => advice::about_quorum(w),
-        (Some(_), Some(finding)) => divergence::remedy(w, finding),
-        // The running members agree with each other. The action compares them again before it changes anything.
-        (Some(_), None) => Remedy::ReplaceData(w.unit.to_string()).into(),
-    }
-}
-
 /// The way back to a quorum, if the check keeps members from starting.
 pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
     let Sides { refused, running, absent } = Sides::observe(w);
@@ -52,7 +42,7 @@ pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
         return None;
     }
     let voters = advice::voter_count(w, refused.len() + running.len() + absent.len());
-    let diverged = w.etcd.divergence.as_ref().map(|it| divergence::odd_units(w, it)).unwrap_or_default();
+    let diverged = w.etcd.divergence.as_ref().map(|it| odd_units(w, it)).unwrap_or_default();
     let mut obstacles = running.clone();
     obstacles.retain(|unit| diverged.contains(&unit.to_string()));
     if !obstacles.is_empty() {

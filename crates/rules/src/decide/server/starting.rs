@@ -5,11 +5,11 @@
 //! after changing something. systemd also knows how often it has exited and how long it has been up, so that
 //! not every hook waits for a server known to fail.
 
-use crate::decide::members::startup_check;
+use crate::decide::members::divergence_remedy;
 use crate::decide::versions::goal;
 use crate::decide::{Next, Waiting, advice};
 use crate::reason::{Reason, StartReason};
-use crate::remedy::{Remedy, advise};
+use crate::remedy::{Advice, Remedy, advise};
 use crate::step::{Step, StepKind};
 use crate::world::{Service, World};
 
@@ -48,7 +48,7 @@ fn does_not_start(w: &World, words: &str) -> Reason {
     let may_be_option =
         !w.own_record().was_member() && w.options.as_ref().is_ok_and(|it| !it.etcd_settings.is_empty());
     let remedy = match may_be_option {
-        _ if w.host.fails_startup_check() => startup_check::remedy(w),
+        _ if w.host.fails_startup_check() => startup_check_remedy(w),
         // Its data is set aside only once the cluster that has removed it responds.
         _ if w.host.server.is_removed => advice::with_holders(w, advice::see_log(w)),
         true => advise!("if etcd_settings is the cause, {}; {}", Remedy::CorrectOption, advice::see_log(w)),
@@ -58,6 +58,16 @@ fn does_not_start(w: &World, words: &str) -> Reason {
         None => StartReason::Failing { words, remedy },
         Some(why) => StartReason::FailingAfterUpgrade { words, why, remedy },
     })
+}
+
+/// What to do while the startup check keeps this unit's server from starting.
+fn startup_check_remedy(w: &World) -> Advice {
+    match (w.members(), &w.etcd.divergence) {
+        (None, _) => advice::about_quorum(w),
+        (Some(_), Some(finding)) => divergence_remedy::next_step(w, finding),
+        // The running members agree with each other. The action compares them again before it changes anything.
+        (Some(_), None) => Remedy::ReplaceData(w.unit.to_string()).into(),
+    }
 }
 
 /// A server that was started but does not answer. If it has been silent for much longer than it needs to read

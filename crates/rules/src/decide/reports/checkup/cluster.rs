@@ -13,7 +13,7 @@ use crate::reason::Warning;
 use crate::remedy::{Remedy, joined};
 use crate::world::World;
 use crate::world::comparison::{Divergence, Verdict};
-use crate::world::naming::unit_of;
+use crate::world::naming::{odd_units, unit_of};
 
 /// Whether a quorum has confirmed the members, and each has reported its version and size.
 pub(super) fn all_answer(w: &World) -> bool {
@@ -65,7 +65,7 @@ pub(super) fn same_data(w: &World, measured: &Measured) -> Option<Finding> {
             Finding::new(divergence::reason(w, split).to_string())
         }
         Verdict::Diverged(odd) => {
-            let units = divergence::odd_units(w, odd);
+            let units = odd_units(w, odd);
             let finding =
                 Finding::new(format!("the data of {} differs from the majority's", units.join(" and ")));
             units
