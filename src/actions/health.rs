@@ -27,7 +27,7 @@ pub(super) async fn run(call: Call<'_>, mut seen: Result<Seen>) -> Result<Report
     let (world, answers, measured) = tokio::join!(
         with_contacts(seen),
         members::ask(&look),
-        performance::measure(&look, call.context.unit.application()),
+        performance::measure(&look, &call.context.unit),
     );
     let known_world = world.as_ref().ok();
     let restored_by_hand = known_world.and_then(manual_restore::status).map(|reason| reason.to_string());

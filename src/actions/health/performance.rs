@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::etcd::{Client, Member, ServerMetrics, SyncTime};
+use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::{clock, times};
 use etcd_charm_rules::world::limits::SLOW_SYNC_MS;
 use etcd_charm_rules::world::{Host, Membership};
@@ -36,10 +37,10 @@ struct Measured {
 }
 
 /// Measures all members that respond, at the same time.
-pub(super) async fn measure(look: &Local, application: &str) -> Section {
+pub(super) async fn measure(look: &Local, own_unit: &UnitName) -> Section {
     let members = look.etcd.membership.last_known();
     let responding = members.iter().filter(|member| look.etcd.versions.contains_key(&member.id));
-    let all = join_all(responding.map(|member| Measured::of(member, look, application))).await;
+    let all = join_all(responding.map(|member| Measured::of(member, look, own_unit))).await;
     all.iter().map(Measured::section).fold(Section::default(), Section::join)
 }
 
@@ -63,7 +64,7 @@ fn milliseconds(sync: &SyncTime) -> String {
 }
 
 impl Measured {
-    async fn of(member: &Member, look: &Local, application: &str) -> Measured {
+    async fn of(member: &Member, look: &Local, own_unit: &UnitName) -> Measured {
         let can_sync = !member.learner && matches!(look.etcd.membership, Membership::Confirmed(_));
         let (sync, metrics) = tokio::join!(
             async { if can_sync { Some(sync_time(member, &look.host).await) } else { None } },
@@ -71,8 +72,7 @@ impl Measured {
         );
         let voters = look.etcd.membership.last_known().iter().filter(|member| !member.learner);
         let leads_others = look.etcd.raft_leader == Some(member.id) && voters.count() > 1;
-        let number = member.name.strip_prefix(application);
-        let unit = number.map(|number| format!("{application}/{number}"));
+        let unit = own_unit.sibling_with_member(&member.name).map(|unit| unit.to_string());
         Measured { name: cluster::name(member), sync, metrics, now_s: clock::now_s(), unit, leads_others }
     }
 

@@ -41,6 +41,11 @@ impl UnitName {
         UnitName { application: self.application.clone(), number }
     }
 
+    /// The unit of the same application whose member has this name.
+    pub fn sibling_with_member(&self, member_name: &str) -> Option<UnitName> {
+        Some(self.sibling(member_name.strip_prefix(&self.application)?.parse().ok()?))
+    }
+
     /// Whether this names a unit of the same application, including this one.
     pub fn has_sibling(&self, name: &str) -> bool {
         name.parse::<UnitName>().is_ok_and(|other| other.application == self.application)

@@ -17,7 +17,10 @@ pub fn name_and_address(w: &World, member: &Member) -> String {
 /// `etcd/2`; for a member that has not started, the unit at its address: `etcd/2 (10.0.0.3)`.
 pub fn called(w: &World, member: &Member) -> String {
     if member.is_started() {
-        return unit_by_name(w, member).map_or_else(|| member.name.clone(), |unit| unit.to_string());
+        return w
+            .unit
+            .sibling_with_member(&member.name)
+            .map_or_else(|| member.name.clone(), |unit| unit.to_string());
     }
     let unit = w.peers.visible().find(|(_, peer)| is_at_unit(member, peer));
     let at = member.peer_urls.first().map_or("", |url| host_of(url));
@@ -49,12 +52,7 @@ pub(crate) fn odd_units(w: &World, divergence: &Divergence) -> Vec<String> {
 fn known_unit(w: &World, member: &Member) -> Option<UnitName> {
     let at_address =
         || w.peers.visible().find(|(_, peer)| is_at_unit(member, peer)).map(|(unit, _)| unit.clone());
-    unit_by_name(w, member).or_else(at_address)
-}
-
-fn unit_by_name(w: &World, member: &Member) -> Option<UnitName> {
-    let number = member.name.strip_prefix(w.unit.application())?.parse().ok()?;
-    Some(w.unit.sibling(number))
+    w.unit.sibling_with_member(&member.name).or_else(at_address)
 }
 
 /// A member that has not started has no name yet and is identified by its unit's address.
