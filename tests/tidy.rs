@@ -200,6 +200,37 @@ fn files_that_call_themselves_pure_do_no_io() {
     expect_none(complaints);
 }
 
+/// Clippy makes each function that calls a banned one declare an exemption, so banning every exempt function leaves the
+/// rules no indirect way to I/O.
+#[test]
+fn every_function_that_does_io_in_the_rules_crate_is_banned_for_the_rules() {
+    let banned = fs::read_to_string(project().join("crates/rules/clippy.toml")).unwrap();
+    let mut complaints = Vec::new();
+    for source in rust_files().into_iter().filter(|source| source.is_inside(&["crates/rules/src/state"])) {
+        let module = source.path["crates/rules/src/".len()..].trim_end_matches(".rs").replace('/', "::");
+        let mut owner = String::new();
+        let mut lines = source.text.lines();
+        while let Some(line) = lines.next() {
+            if let Some(name) = line.strip_prefix("impl ") {
+                owner = format!("{}::", name.trim_end_matches(" {"));
+            } else if line == "}" {
+                owner.clear();
+            } else if line.contains("clippy::disallowed_") {
+                let signature = lines.next().and_then(|next| next.split_once("fn "));
+                let Some(name) = signature.and_then(|(_, rest)| rest.split(['(', '<']).next()) else {
+                    complaints.push(format!("{}: only a single function may be exempt: {line}", source.path));
+                    continue;
+                };
+                let entry = format!("\"etcd_charm_rules::{module}::{owner}{name}\"");
+                if !banned.contains(&entry) {
+                    complaints.push(format!("crates/rules/clippy.toml: add {entry} to disallowed-methods"));
+                }
+            }
+        }
+    }
+    expect_none(complaints);
+}
+
 #[test]
 fn charm_and_simulator_share_no_code() {
     let read = |path: &str| fs::read_to_string(project().join(path)).unwrap();

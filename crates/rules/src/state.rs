@@ -9,7 +9,9 @@
 //! Records of earlier revisions are moved here once, before anything else, and only if they are plain files
 //! owned by root. A record that names data or a revision is checked each time it is read, and links are never
 //! followed.
-#![allow(clippy::disallowed_methods, reason = "records read and write their own files, but never for a rule")]
+//!
+//! Records read and write their own files, but never for a rule. Each function that does I/O is exempt from the crate's
+//! ban, and is itself banned in `clippy.toml`.
 
 pub mod config_change;
 pub mod defragmentation;

@@ -19,6 +19,7 @@ pub struct DefragmentationRecord {
 
 impl DefragmentationRecord {
     /// Saves the record durably with this outcome.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn save_with(&self, failure: Option<String>) -> Result<()> {
         StateFile::Defragmentation.write_record(&DefragmentationRecord {
             started_s: self.started_s,
@@ -28,6 +29,7 @@ impl DefragmentationRecord {
     }
 
     /// Saves why the open window has not tried the member so far.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn save_postponed(&self, why: &str) -> Result<()> {
         StateFile::Defragmentation
             .write_record(&DefragmentationRecord { postponed: Some(why.to_owned()), ..self.clone() })

@@ -25,10 +25,12 @@ pub fn before_upgrade() -> PathBuf {
 }
 
 /// Sets aside what an earlier unit on this machine has recorded about its own member and its etcd.
+#[expect(clippy::disallowed_methods, reason = "does I/O")]
 pub fn set_aside_earlier() -> Result<()> {
     set_aside_in(Path::new(HOME))
 }
 
+#[expect(clippy::disallowed_methods, reason = "does I/O")]
 fn set_aside_in(home: &Path) -> Result<()> {
     let all = [
         StateFile::Recovery,
@@ -46,6 +48,7 @@ fn set_aside_in(home: &Path) -> Result<()> {
 }
 
 /// A short-lived file.
+#[expect(clippy::disallowed_methods, reason = "does I/O")]
 pub fn scratch(name: &str) -> Result<PathBuf> {
     make_home()?;
     Ok(Path::new(HOME).join(name))
@@ -138,16 +141,19 @@ impl StateFile {
     }
 
     /// Its text; `None` only if the file does not exist.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn text(self) -> Result<Option<String>> {
         record::text(self.path())
     }
 
     /// Its lines; none if the file does not exist.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn lines(self) -> Result<BTreeSet<String>> {
         Ok(self.text()?.unwrap_or_default().lines().map(str::to_owned).collect())
     }
 
     /// Adds a line durably, unless it has that line.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn add_line(self, line: &str) -> Result<()> {
         let text = self.text()?.unwrap_or_default();
         if text.lines().any(|known| known == line) {
@@ -158,28 +164,33 @@ impl StateFile {
     }
 
     /// Writes its text durably.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn write_text(self, text: &str) -> Result<()> {
         make_home()?;
         record::write_file(self.path(), text, 0o600)
     }
 
     /// Its record; `None` only if there is none.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn record<T: DeserializeOwned>(self) -> Result<Option<T>> {
         record::read(&self.path())
     }
 
     /// Writes its record durably.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn write_record(self, record: &impl Serialize) -> Result<()> {
         make_home()?;
         record::write(&self.path(), record)
     }
 
     /// Deletes it.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn remove(self) -> Result<()> {
         record::remove(&self.path())
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "does I/O")]
 fn make_home() -> Result<()> {
     files::make_dir(HOME, 0o700).map(drop).with_context(|| format!("cannot create {HOME}"))
 }

@@ -37,11 +37,13 @@ impl Healed {
     }
 
     /// The last one on this machine.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn read() -> Result<Option<Healed>> {
         StateFile::Healed.record()
     }
 
     /// Saves it durably. A replacement that was already started keeps its record.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn begin(member: MemberId, now_s: u64) -> Result<()> {
         let before = Healed::read()?.filter(|before| before.member == member && before.is_recent(now_s));
         StateFile::Healed.write_record(&before.unwrap_or(Healed { at_s: now_s, member }))

@@ -73,6 +73,7 @@ impl Recovery {
     }
 
     /// The one on this machine; `None` if none is in progress.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn read() -> Result<Option<Recovery>> {
         let recovery: Option<Recovery> = StateFile::Recovery.record()?;
         recovery.as_ref().map_or(Ok(()), Recovery::check)?;
@@ -96,6 +97,7 @@ impl Recovery {
     }
 
     /// Records durably that it has reached this phase.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn reach(&mut self, phase: Phase) -> Result<()> {
         self.phase = phase;
         StateFile::Recovery.write_record(self)
@@ -107,6 +109,7 @@ impl Recovery {
     }
 
     /// Removes the mark: the recovery is complete.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn end() -> Result<()> {
         StateFile::Recovery.remove()
     }

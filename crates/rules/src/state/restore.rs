@@ -82,6 +82,7 @@ impl Journal {
     }
 
     /// The journal on this machine; `None` if no swap is in progress.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn read() -> Result<Option<Journal>> {
         let journal: Option<Journal> = StateFile::Restore.record()?;
         journal.as_ref().map_or(Ok(()), Journal::check)?;
@@ -98,16 +99,19 @@ impl Journal {
     }
 
     /// Saves it durably.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn write(&self) -> Result<()> {
         StateFile::Restore.write_record(self)
     }
 
     /// The restored data has served as a member of `cluster`, and is accepted.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn accept(&self, cluster: ClusterId) -> Result<()> {
         Journal { phase: Phase::Restored, restored: Some(cluster.to_string()), ..self.clone() }.write()
     }
 
     /// The swap is complete.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn remove() -> Result<()> {
         StateFile::Restore.remove()
     }

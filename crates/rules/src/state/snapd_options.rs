@@ -59,11 +59,13 @@ pub struct SnapdRecord {
 
 impl SnapdRecord {
     /// The record on this machine; empty if nothing was set.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn read() -> Result<SnapdRecord> {
         Ok(SnapdRecord::parse(&StateFile::SnapdOptions.text()?.unwrap_or_default()))
     }
 
     /// Saves it durably.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn write(&self) -> Result<()> {
         StateFile::SnapdOptions.write_text(&self.text())
     }

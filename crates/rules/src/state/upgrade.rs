@@ -48,6 +48,7 @@ impl PendingUpgrade {
     }
 
     /// The mark on this machine; `None` if no replacement is in progress.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn read() -> Result<Option<PendingUpgrade>> {
         let pending: Option<PendingUpgrade> = StateFile::Upgrade.record()?;
         pending.as_ref().map_or(Ok(()), PendingUpgrade::check)?;
@@ -69,11 +70,13 @@ impl PendingUpgrade {
     }
 
     /// Saves it durably.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn write(&self) -> Result<()> {
         StateFile::Upgrade.write_record(self)
     }
 
     /// The replacement is complete, or was rolled back.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn remove() -> Result<()> {
         StateFile::Upgrade.remove()
     }
@@ -99,11 +102,13 @@ impl RefusedUpgrade {
     }
 
     /// The mark on this machine, if there is one.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn read() -> Result<Option<RefusedUpgrade>> {
         Ok(StateFile::UpgradeRefused.text()?.as_deref().map(RefusedUpgrade::parse))
     }
 
     /// Remembers a failure in place of any earlier one.
+    #[expect(clippy::disallowed_methods, reason = "does I/O")]
     pub fn record(target: &InstallationName, why: &str) -> Result<()> {
         StateFile::UpgradeRefused.write_text(&format!("{target}\n{}\n", one_line(why, REASON_BYTES)))
     }
