@@ -12,6 +12,7 @@ mod drain;
 mod fence;
 mod files;
 mod first_answer;
+pub(crate) mod locks;
 pub(crate) mod maintenance;
 mod membership;
 mod no_space;

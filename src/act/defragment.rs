@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_ports::clock;
-use etcd_charm_ports::etcd::{Client, Error, MemberStatus, Taken, patience};
+use etcd_charm_ports::etcd::{Client, Error, MemberStatus, patience};
 use etcd_charm_ports::host::{PortFilter, disk, files, record};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::reason::Reason;
 use etcd_charm_rules::step::Step;
-use etcd_charm_rules::world::restart_safety::{may_hold_lock, why_not_restart};
+use etcd_charm_rules::world::restart_safety::why_not_restart;
 use etcd_charm_rules::world::{World, room};
 
 use super::drain::Clients;
+use super::locks::{Locks, Wanted};
 use super::membership::{another, own};
 use super::restart::while_running;
 use super::{StepError, drain};
 use crate::observe;
-use crate::servers::ClusterLock;
 
 /// Time for a member to catch up with the writes that it missed.
 const CATCH_UP: Duration = Duration::from_secs(60);
@@ -51,8 +51,7 @@ pub(crate) async fn own_member(world: &World, tools: &Tools) -> Result<Clients, 
     outcome
 }
 
-/// The maintenance lock keeps actions away, the database's lock snapshots, and the restart lock upgrades and other
-/// units. All are held through another member, which keeps serving.
+/// All three locks are held through another member, which keeps serving.
 async fn under_locks<T>(
     world: &World,
     work: impl AsyncFnOnce(&MemberStatus) -> Result<T, StepError>,
@@ -62,21 +61,10 @@ async fn under_locks<T>(
         return Err(StepError::Failed(why));
     }
     let client = another(world).await?;
-    let may_hold = |name: &str| may_hold_lock(world, name);
-    let maintenance = match ClusterLock::Maintenance.try_take(&client, &world.unit, may_hold).await? {
-        Taken::Held(lock) => lock,
-        Taken::Elsewhere(holder) => return Err(StepError::Retry(holder.to_string())),
-    };
-    let outcome = async {
-        let saving = || StepError::Retry("a snapshot of this member is being saved".to_owned());
-        let database = client.lock_database(status).await?.ok_or_else(saving)?;
-        let outcome = while_running(world, async || Box::pin(work(status)).await).await;
-        database.release().await;
-        outcome
-    }
-    .await;
-    maintenance.release().await;
-    outcome
+    let locks = Locks::Step { client: &client, world };
+    let database = Wanted::Database { member: &world.unit.to_string(), status };
+    let with_restart_lock = async |_| while_running(world, async || Box::pin(work(status)).await).await;
+    locks.hold(Wanted::Maintenance, async |_| locks.hold(database, with_restart_lock).await).await
 }
 
 /// A defragmentation copies the open database into a new file at its usual path. It waits for the restart lock only

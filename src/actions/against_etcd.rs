@@ -17,11 +17,12 @@ use etcd_charm_rules::relations::certificates::Pair;
 use etcd_charm_rules::world::{Peer, World};
 use tokio::time::timeout;
 
-use super::cluster::{Cluster, Exclusive};
+use super::cluster::Cluster;
 use super::compact::once_recorded;
 use super::defrag::rolling::Rolling;
 use super::maintain;
 use super::report::Report;
+use crate::act::locks::{Grant, Wanted};
 use crate::act::maintenance::{Compacted, compact, space_is_freed_inside};
 use crate::servers::ClusterLock;
 
@@ -63,8 +64,18 @@ fn world(cluster: &Cluster, pki: &Pki) -> World {
     world
 }
 
-async fn roll(cluster: &Cluster, exclusive: &Exclusive, pki: &Pki) -> Report {
-    Rolling::new(cluster, &world(cluster, pki), &no_tools()).run(exclusive).await
+/// Runs `work` under the maintenance lock of the unit that [`world`] describes.
+async fn under_lock<T>(cluster: &Cluster, work: impl AsyncFnOnce(Grant) -> T) -> T {
+    let work = async |grant| anyhow::Ok(work(grant).await);
+    cluster.locks(&unit("etcd/9")).hold(Wanted::Maintenance, work).await.unwrap()
+}
+
+async fn roll_with(grant: Grant, cluster: &Cluster, pki: &Pki) -> Report {
+    Rolling::new(cluster, &world(cluster, pki), &no_tools()).run(grant).await
+}
+
+async fn roll(cluster: &Cluster, pki: &Pki) -> Report {
+    under_lock(cluster, async |grant| roll_with(grant, cluster, pki).await).await
 }
 
 async fn raft_leader(servers: &[Server]) -> Option<MemberId> {
@@ -96,17 +107,18 @@ fn all_members_get_their_space_back_and_the_raft_leader_comes_last() {
         let before = sizes(&servers).await;
         assert!(!once_recorded(&cluster, None, true, &Tools::default()).await.unwrap().0.already);
 
-        let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
-        let refused = cluster.exclusively(&unit("etcd/1")).await.unwrap_err().to_string();
+        let try_lock = async |name: &str| {
+            cluster.locks(&unit(name)).hold(Wanted::Maintenance, async |_| anyhow::Ok(())).await
+        };
+        let refused = under_lock(&cluster, async |_| try_lock("etcd/1").await).await.unwrap_err();
         assert_eq!(
-            refused,
-            "etcd/0 is running maintenance on this cluster (lock etcd-charm/maintenance); retry once it has finished"
+            refused.to_string(),
+            "etcd/9 is running maintenance on this cluster (lock etcd-charm/maintenance); retry once it has finished"
         );
         for server in &servers {
             space_is_freed_inside(&server.client).await.unwrap();
         }
-        let rolled = roll(&cluster, &exclusive, &pki).await;
-        exclusive.release().await;
+        let rolled = roll(&cluster, &pki).await;
         assert_eq!(rolled.failure, None);
         assert_ne!(raft_leader(&servers).await, leader, "leadership was handed over");
         let results = rolled.results;
@@ -117,7 +129,7 @@ fn all_members_get_their_space_back_and_the_raft_leader_comes_last() {
         for (after, before) in sizes(&servers).await.into_iter().zip(before) {
             assert!(after < before / 4, "{before} {after}");
         }
-        cluster.exclusively(&unit("etcd/1")).await.unwrap().release().await;
+        try_lock("etcd/1").await.unwrap();
     });
 }
 
@@ -129,8 +141,7 @@ async fn nothing_is_defragmented_while_a_member_is_added_or_down() {
     let second = join(binaries, &pki, &servers, settings("etcd1", &pki), false).await;
     servers.push(second);
     let cluster = cluster(&servers, &pki);
-    let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
-    let rolled = roll(&cluster, &exclusive, &pki).await;
+    let rolled = roll(&cluster, &pki).await;
     assert!(rolled.results["output"].is_empty());
     assert_eq!(
         rolled.failure.as_deref(),
@@ -139,7 +150,7 @@ async fn nothing_is_defragmented_while_a_member_is_added_or_down() {
         )
     );
     servers.pop();
-    let rolled = roll(&cluster, &exclusive, &pki).await;
+    let rolled = roll(&cluster, &pki).await;
     assert!(rolled.results["output"].is_empty() && rolled.failure.is_some());
 }
 
@@ -153,11 +164,10 @@ fn a_snapshot_and_a_defragmentation_of_one_member_take_turns() {
         let servers = [Server::alone(&binaries, &pki).await];
         let (cluster, client) = (cluster(&servers, &pki), &servers[0].client);
         let (home, progress) = (tempfile::tempdir().unwrap(), Progress::default());
-        let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
         let status = client.status().await.unwrap();
         let lock = client.lock_database(&status).await.unwrap().unwrap();
         let mut saving = pin!(snapshot::save(client, home.path(), 0, &progress));
-        let mut rolling = pin!(roll(&cluster, &exclusive, &pki));
+        let mut rolling = pin!(roll(&cluster, &pki));
         let (saved, rolled) = tokio::join!(timeout(KEPT_OUT, &mut saving), timeout(KEPT_OUT, &mut rolling));
         assert!(saved.is_err() && rolled.is_err(), "{saved:?} {rolled:?}");
         lock.unlock().await.unwrap();
@@ -175,9 +185,8 @@ async fn nothing_is_defragmented_while_another_unit_may_stop_its_member() {
     let pki = Pki::new();
     let servers = [Server::alone(&binaries()[0], &pki).await];
     let cluster = cluster(&servers, &pki);
-    let _lock = cluster.take(ClusterLock::Restart, &unit("etcd/1")).await.unwrap();
-    let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
-    let roll = async || roll(&cluster, &exclusive, &pki).await.failure;
+    let _lock = ClusterLock::Restart.try_take(&cluster.client, &unit("etcd/1"), |_| true).await.unwrap();
+    let roll = async || roll(&cluster, &pki).await.failure;
     let name = ClusterLock::Restart.name();
     cluster.client.release_lock(name, "etcd/2").await.unwrap();
     assert!(roll().await.unwrap().starts_with("etcd/1 is restarting, upgrading or removing a member"));
@@ -191,10 +200,12 @@ async fn a_lost_lock_ends_maintenance() {
     let pki = Pki::new();
     let servers = [Server::alone(&binaries()[0], &pki).await];
     let cluster = cluster(&servers, &pki);
-    let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
-    exclusive.check(&cluster).await.unwrap();
-    assert!(servers[0].client.delete(b"etcd-charm/maintenance").await.unwrap());
-    let rolled = roll(&cluster, &exclusive, &pki).await;
+    let rolled = under_lock(&cluster, async |grant| {
+        cluster.locks(&unit("etcd/9")).confirm_maintenance_lock().await.unwrap();
+        assert!(servers[0].client.delete(b"etcd-charm/maintenance").await.unwrap());
+        roll_with(grant, &cluster, &pki).await
+    })
+    .await;
     assert_eq!(rolled.failure.as_deref(), Some("lost the maintenance lock; run the action again"));
     assert!(rolled.results["output"].is_empty());
 }

@@ -1,18 +1,16 @@
-//! The cluster as actions reach it: through a voter that has just confirmed its quorum. Maintenance takes a
-//! lock in etcd, so that only one unit does it at a time.
+//! The cluster as actions reach it: through a voter that has just confirmed its quorum.
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use etcd_charm_ports::etcd::{
-    self, Client, ClusterId, Credentials, Holder, Lock, Member, MemberStatus, Taken,
-};
+use etcd_charm_ports::etcd::{Client, ClusterId, Credentials, Member, MemberStatus};
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_rules::decide;
 use etcd_charm_rules::world::{Attempts, Health, Host, OwnServer, World};
 
+use crate::act::locks::Locks;
 use crate::observe::{self, Facts, Local};
-use crate::servers::{ClusterLock, Servers};
+use crate::servers::Servers;
 
 /// After losing its raft leader a cluster elects a new one within this time, if it can.
 pub(super) const ELECTION: Duration = Duration::from_secs(2);
@@ -106,66 +104,9 @@ impl Cluster {
         Ok(status)
     }
 
-    /// Starts maintenance, for `unit`, unless another one is already doing it.
-    pub async fn exclusively(&self, unit: &UnitName) -> Result<Exclusive> {
-        let lock = self.take(ClusterLock::Maintenance, unit).await?;
-        Ok(Exclusive { lock, unit: unit.clone() })
-    }
-
-    /// `None` if the database is full.
-    pub async fn take(&self, lock: ClusterLock, unit: &UnitName) -> Result<Option<Lock>> {
-        let (name, work) = match lock {
-            ClusterLock::Maintenance => ("maintenance", "running maintenance on this cluster"),
-            ClusterLock::Restart => ("restart", "restarting, upgrading or removing a member"),
-        };
-        match lock.try_take(&self.client, unit, |name| unit.has_sibling(name)).await {
-            Ok(Taken::Held(lock)) => Ok(Some(lock)),
-            Ok(Taken::Elsewhere(Holder { by })) => {
-                bail!("{by} is {work} (lock {}); retry once it has finished", lock.name())
-            }
-            // A full database grants no lease, and that is what maintenance fixes. Without the lock two runs
-            // could overlap. That costs time but no data: the cluster already rejects writes, etcd refuses to
-            // compact twice, and a member that is asked twice to defragment does one after the other.
-            Err(etcd::Error::NoSpace) => Ok(None),
-            Err(error) => Err(error).with_context(|| format!("cannot take the {name} lock")),
-        }
-    }
-}
-
-/// Maintenance in progress.
-#[derive(Debug)]
-pub(super) struct Exclusive {
-    lock: Option<Lock>,
-    pub unit: UnitName,
-}
-
-impl Exclusive {
-    /// A full database grants no lock.
-    pub fn has_lock(&self) -> bool {
-        self.lock.is_some()
-    }
-
-    /// Call this before each step: a lock whose lease has expired protects nothing.
-    pub async fn check(&self, cluster: &Cluster) -> Result<()> {
-        if !self.has_lock() {
-            return Ok(());
-        }
-        let holder = cluster.client.lock_holder(ClusterLock::Maintenance.name()).await;
-        let holder = holder.context("cannot check the maintenance lock")?;
-        if holder != Some(self.unit.to_string()) {
-            bail!("lost the maintenance lock; run the action again");
-        }
-        Ok(())
-    }
-
-    pub async fn release(self) {
-        release(self.lock).await;
-    }
-}
-
-pub(super) async fn release(lock: Option<Lock>) {
-    if let Some(lock) = lock {
-        lock.release().await;
+    /// The locks that `unit` takes for an action.
+    pub fn locks<'a>(&'a self, unit: &'a UnitName) -> Locks<'a> {
+        Locks::Action { client: &self.client, unit }
     }
 }
 

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::cluster::Cluster;
 use super::report::{Report, Results};
+use crate::act::locks::Wanted;
 use crate::act::maintenance::{Compacted, await_recording, compact};
 use crate::observe::Local;
 
@@ -31,10 +32,8 @@ pub(super) async fn run(
 ) -> Result<Report> {
     let (revision, physical) = (revision(&parameters.revision)?, parameters.physical);
     let cluster = Cluster::reach(look).await?;
-    let exclusive = cluster.exclusively(unit).await?;
-    let compacted = once_recorded(&cluster, revision, physical, tools).await;
-    exclusive.release().await;
-    let (compacted, warning) = compacted?;
+    let work = async |_| once_recorded(&cluster, revision, physical, tools).await;
+    let (compacted, warning) = cluster.locks(unit).hold(Wanted::Maintenance, work).await?;
     let mut results = Results::from([
         ("revision".to_owned(), compacted.revision.to_string()),
         ("physical".to_owned(), physical.to_string()),

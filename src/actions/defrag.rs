@@ -11,6 +11,7 @@ use self::rolling::Rolling;
 use super::call::{Call, Seen};
 use super::cluster::Cluster;
 use super::report::Report;
+use crate::act::locks::Wanted;
 use crate::observe;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -28,9 +29,8 @@ pub(super) async fn run(call: Call<'_>, seen: &Seen, given: &Parameters) -> Resu
     let cluster = Cluster::reach_to_defragment(&observe::local().await?).await?;
     let mut rolling = Rolling::new(&cluster, world, call.tools);
     rolling.observe_when_idle().await;
-    let exclusive = cluster.exclusively(&world.unit).await?;
-    let mut report = rolling.run(&exclusive).await;
-    exclusive.release().await;
+    let work = async |grant| anyhow::Ok(rolling.run(grant).await);
+    let mut report = cluster.locks(&world.unit).hold(Wanted::Maintenance, work).await?;
     if given.local {
         call.tell_what_stands_now().await;
     }

@@ -9,10 +9,11 @@ use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::limits::FILLING_PERCENT;
 
 use super::alarms::{disarm_all, in_words, of_kind};
-use super::cluster::{Cluster, Exclusive};
+use super::cluster::Cluster;
 use super::defrag::rolling::{Rolling, targets};
 use super::report::{Report, Results};
 use super::{checkup, compact, usage};
+use crate::act::locks::{Grant, Wanted};
 use crate::act::maintenance::{USAGE_TIMEOUT, prove_writes, space_is_freed_inside};
 use crate::act::{self, StepError};
 use crate::observe::Local;
@@ -70,16 +71,15 @@ pub(super) async fn maintain(cluster: &Cluster, world: &World, tools: &Tools) ->
     let mut rolling = Rolling::new(cluster, world, tools);
     // Checked before anything changes: do not start what cannot be finished.
     targets(&rolling.observe_when_idle().await)?;
-    let exclusive = cluster.exclusively(&world.unit).await?;
-    let outcome = under_lock(cluster, rolling, &exclusive, tools).await;
-    exclusive.release().await;
-    outcome
+    let work = async |grant| under_lock(cluster, rolling, &world.unit, grant, tools).await;
+    cluster.locks(&world.unit).hold(Wanted::Maintenance, work).await
 }
 
 async fn under_lock(
     cluster: &Cluster,
     mut rolling: Rolling<'_>,
-    exclusive: &Exclusive,
+    unit: &UnitName,
+    grant: Grant,
     tools: &Tools,
 ) -> Result<Report> {
     tools.progress("compacting").await;
@@ -92,13 +92,13 @@ async fn under_lock(
         Ok(()) | Err(StepError::Retry(_)) => {}
         Err(why) => bail!("cannot measure the compacted database: {why}; run the action again"),
     }
-    let Report { mut results, failure } = rolling.run(exclusive).await;
+    let Report { mut results, failure } = rolling.run(grant).await;
     results.insert("revision".to_owned(), compacted.revision.to_string());
     results.extend(warning.map(|warning| ("warning".to_owned(), warning)));
     if failure.is_some() {
         return Ok(Report { results, failure });
     }
-    let disarmed = disarm(cluster, &exclusive.unit, &mut results).await;
+    let disarmed = disarm(cluster, unit, &mut results).await;
     Ok(Report::ended(results, disarmed))
 }
 

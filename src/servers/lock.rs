@@ -4,7 +4,8 @@ use etcd_charm_ports::etcd::{self, Client, Taken};
 use etcd_charm_ports::juju::UnitName;
 
 /// What only one unit in the whole cluster may do at a time.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, strum::Display)]
+#[strum(serialize_all = "lowercase")]
 pub enum ClusterLock {
     /// Stop its server, remove a voter that serves, or defragment the members.
     Restart,

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use etcd_charm_ports::etcd::{Error, Lock, Member, MemberId, MemberStatus, patience};
+use anyhow::{Context as _, Result, anyhow, ensure};
+use etcd_charm_ports::etcd::{Member, MemberId, MemberStatus, patience};
 use etcd_charm_ports::host::disk::human;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::decide::server::defragmentation;
@@ -14,11 +14,11 @@ use etcd_charm_rules::decide::server::maintenance_plan::{self, Targets};
 use etcd_charm_rules::world::naming::unit_or_name;
 use etcd_charm_rules::world::{World, room};
 
+use crate::act::locks::{Grant, Locks, Wanted};
 use crate::act::{self, LOOK_FIRST};
-use crate::actions::cluster::{Cluster, Exclusive, release};
+use crate::actions::cluster::Cluster;
 use crate::actions::report::{Report, Results};
 use crate::observe;
-use crate::servers::ClusterLock;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const SKIPPED_ADVICE: &str =
@@ -26,6 +26,7 @@ const SKIPPED_ADVICE: &str =
 
 pub(in crate::actions) struct Rolling<'a> {
     cluster: &'a Cluster,
+    locks: Locks<'a>,
     /// The world at the start of the action. Juju shows no later change of the other units' databags.
     world: &'a World,
     tools: &'a Tools,
@@ -40,6 +41,7 @@ impl<'a> Rolling<'a> {
     pub fn new(cluster: &'a Cluster, world: &'a World, tools: &'a Tools) -> Rolling<'a> {
         Rolling {
             cluster,
+            locks: cluster.locks(&world.unit),
             world,
             tools,
             deadlines: BTreeMap::new(),
@@ -75,27 +77,22 @@ impl<'a> Rolling<'a> {
         }
     }
 
-    /// Defragments all members, as far as possible, and reports their sizes before and after.
-    pub async fn run(mut self, exclusive: &Exclusive) -> Report {
-        let outcome = async {
-            // A member that serves nothing is as good as down.
-            let lock = self.cluster.take(ClusterLock::Restart, &exclusive.unit).await?;
-            let outcome = Box::pin(self.each_member(exclusive)).await;
-            release(lock).await;
-            outcome
-        }
-        .await;
+    /// Defragments all members, as far as possible, and reports their sizes before and after. The caller holds the
+    /// `maintenance` lock.
+    pub async fn run(mut self, maintenance: Grant) -> Report {
+        // A member that serves nothing is as good as down.
+        let outcome = self.locks.hold(Wanted::Restart, async |_| self.each_member(maintenance).await).await;
         self.results.insert("output".to_owned(), self.output.join("\n"));
         Report::ended(self.results, outcome)
     }
 
-    async fn each_member(&mut self, exclusive: &Exclusive) -> Result<()> {
+    async fn each_member(&mut self, maintenance: Grant) -> Result<()> {
         let mut visited = BTreeSet::new();
         let mut refusals = Vec::new();
         loop {
             let now = self.observe_when_idle().await;
             // Clients write again, so no further member may be taken out of service without the locks.
-            if !exclusive.has_lock() && now.etcd.has_no_alarms() {
+            if maintenance == Grant::DatabaseFull && now.etcd.has_no_alarms() {
                 self.output.push("A hook has ended the NOSPACE alarm".to_owned());
                 break;
             }
@@ -120,18 +117,18 @@ impl<'a> Rolling<'a> {
                 refusals.push(format!("cannot defragment {name}: {why}"));
                 continue;
             }
-            let lock = lock_database(self.cluster, &name, &status).await?;
-            let outcome = async {
-                exclusive.check(self.cluster).await?;
-                if lock.is_some() {
+            let locks = self.locks;
+            let work = async |database| {
+                if maintenance == Grant::Locked {
+                    locks.confirm_maintenance_lock().await?;
+                }
+                if database == Grant::Locked {
                     // Another member may have failed during the wait for a snapshot.
                     targets(&observe::with_current_members(&now).await)?;
                 }
                 self.defragment(&now, member, &name).await
-            }
-            .await;
-            release(lock).await;
-            outcome?;
+            };
+            locks.hold(Wanted::Database { member: &name, status: &status }, work).await?;
         }
         ensure!(refusals.is_empty(), refusals.join(". "));
         Ok(())
@@ -169,16 +166,4 @@ fn why_no_space(world: &World, status: &MemberStatus) -> Option<String> {
     let why = "that unit has reported too little free disk space; free some, and run the action on that unit";
     let limit = defragmentation::disk_limit_bytes(world, status.member)?;
     (status.db_in_use_bytes.unsigned_abs() > limit).then(|| why.to_owned())
-}
-
-/// Waits for a snapshot of this member to end. A full database grants no lock, but has no writes to hold up.
-async fn lock_database(cluster: &Cluster, name: &str, status: &MemberStatus) -> Result<Option<Lock>> {
-    match cluster.client.lock_database(status).await {
-        Ok(Some(lock)) => Ok(Some(lock)),
-        Ok(None) => bail!(
-            "cannot defragment {name} while a snapshot of it is being saved; run the action again once that has finished"
-        ),
-        Err(Error::NoSpace) => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("cannot lock the database of {name}")),
-    }
 }
