@@ -266,7 +266,7 @@ fn maintenance_reports_a_database_full_of_live_keys() {
         eventually(|| client.confirm_quorum()).await.unwrap();
         assert!(matches!(client.put(b"one", b"more").await, Err(Error::NoSpace)));
         let cluster = Cluster::at(client, pki.credentials.clone());
-        let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
+        let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap().report;
         let failure = report.failure.unwrap_or_default();
         assert!(
             failure.ends_with("delete keys or raise quota_backend_bytes, then run the action again"),
@@ -352,13 +352,15 @@ mod slow {
             fill(&servers, |_| "key".to_owned()).await;
             let home = tempfile::tempdir().unwrap();
             snapshot::save(&cluster.client, home.path(), 0, &Progress::default()).await.unwrap();
-            let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
+            let report =
+                maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap().report;
             assert_eq!(report.failure, None, "{:?}", report.results);
             assert!(report.results["disarmed"].contains("NOSPACE on member "), "{:?}", report.results);
             assert_eq!(servers[0].client.alarms().await.unwrap(), []);
             servers[0].client.put(b"key", &[7; 50_000]).await.unwrap();
             // With nothing to fix, the action simply runs again.
-            let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
+            let report =
+                maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap().report;
             assert_eq!((report.failure, report.results["disarmed"].as_str()), (None, "none"));
 
             // With a member down, only a full database is maintained.
@@ -368,7 +370,8 @@ mod slow {
                 maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap_err();
             assert!(refusal.to_string().contains("etcd/2 unreachable"), "{refusal}");
             fill(&servers, |_| "key".to_owned()).await;
-            let report = maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap();
+            let report =
+                maintain::maintain(&cluster, &world(&cluster, &pki), &no_tools()).await.unwrap().report;
             assert_eq!(report.failure, None, "{:?}", report.results);
             assert!(report.results["skipped"].starts_with("etcd/2 unreachable"), "{:?}", report.results);
             servers[0].client.put(b"key", &[7; 50_000]).await.unwrap();

@@ -18,16 +18,35 @@ use crate::act::maintenance::{USAGE_TIMEOUT, prove_writes, space_is_freed_inside
 use crate::act::{self, StepError};
 use crate::observe::Local;
 
+/// What a run has done, and how far it got.
+#[derive(Debug)]
+pub(super) struct Maintained {
+    pub report: Report,
+    space: Space,
+}
+
+#[derive(Debug)]
+enum Space {
+    /// The run has ended early, so the database's size says nothing about its live keys.
+    PartlyFreed,
+    /// The run has compacted and defragmented all that it can.
+    Freed,
+}
+
 pub(super) async fn run(world: &World, look: &Local, tools: &Tools) -> Result<Report> {
     let cluster = Cluster::reach_to_defragment(look).await?;
     // The compaction discards the revisions that show which keys have filled the database.
     let usage = usage::with_history(&look.host, USAGE_TIMEOUT, tools).await;
     let maintained = Box::pin(maintain(&cluster, world, tools)).await;
-    let mut report = maintained.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
+    let Maintained { mut report, space } = maintained.unwrap_or_else(|error| Maintained {
+        report: Report::ended(Results::new(), Err(error)),
+        space: Space::PartlyFreed,
+    });
     report.results.extend(usage);
-    // Only a run that has got as far as the alarms has freed all that it can.
-    let percent =
-        if report.results.contains_key("disarmed") { percent_used(&cluster, look).await } else { None };
+    let percent = match space {
+        Space::Freed => percent_used(&cluster, look).await,
+        Space::PartlyFreed => None,
+    };
     if let Some(percent) = percent.filter(|percent| *percent >= FILLING_PERCENT) {
         let prefixes =
             usage::live_prefixes(&look.host, patience(look.host.disk.room.database_bytes), tools).await;
@@ -54,7 +73,7 @@ async fn percent_used(cluster: &Cluster, look: &Local) -> Option<u64> {
     Some(bytes.saturating_mul(100) / quota_bytes(look.host.valid_config()?.quota_backend_bytes))
 }
 
-pub(super) async fn maintain(cluster: &Cluster, world: &World, tools: &Tools) -> Result<Report> {
+pub(super) async fn maintain(cluster: &Cluster, world: &World, tools: &Tools) -> Result<Maintained> {
     let alarms = cluster.client.alarms().await.context("cannot list the alarms")?;
     if alarms.iter().any(|alarm| alarm.fenced_by().is_some()) {
         bail!(
@@ -81,7 +100,7 @@ async fn under_lock(
     unit: &UnitName,
     grant: Grant,
     tools: &Tools,
-) -> Result<Report> {
+) -> Result<Maintained> {
     tools.progress("compacting").await;
     let (compacted, warning) = compact::once_recorded(cluster, None, true, tools).await?;
     for member in targets(&rolling.observe_when_idle().await)?.members {
@@ -96,10 +115,10 @@ async fn under_lock(
     results.insert("revision".to_owned(), compacted.revision.to_string());
     results.extend(warning.map(|warning| ("warning".to_owned(), warning)));
     if failure.is_some() {
-        return Ok(Report { results, failure });
+        return Ok(Maintained { report: Report { results, failure }, space: Space::PartlyFreed });
     }
     let disarmed = disarm(cluster, unit, &mut results).await;
-    Ok(Report::ended(results, disarmed))
+    Ok(Maintained { report: Report::ended(results, disarmed), space: Space::Freed })
 }
 
 async fn disarm(cluster: &Cluster, unit: &UnitName, results: &mut Results) -> Result<()> {
