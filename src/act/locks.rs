@@ -9,7 +9,7 @@ use etcd_charm_ports::juju::UnitName;
 use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::restart_safety::may_hold_lock;
 
-use super::StepError;
+use super::{StepError, restart_lock};
 use crate::servers::ClusterLock;
 
 /// A lock to work under.
@@ -99,8 +99,10 @@ impl<'a> Locks<'a> {
         };
         let grant = if lock.is_some() { Grant::Locked } else { Grant::DatabaseFull };
         let outcome = Box::pin(work(grant)).await;
-        if let Some(lock) = lock {
-            lock.release().await;
+        match (lock, wanted) {
+            (Some(lock), Wanted::Restart) => restart_lock::give_back_lock(lock).await,
+            (Some(lock), Wanted::Maintenance | Wanted::Database { .. }) => lock.release().await,
+            (None, _) => {}
         }
         outcome
     }
@@ -116,7 +118,9 @@ impl<'a> Locks<'a> {
     async fn take(self, wanted: Wanted<'_>) -> Result<Lock, NotLocked> {
         match wanted {
             Wanted::Maintenance => self.take_for_cluster(ClusterLock::Maintenance).await,
-            Wanted::Restart => self.take_for_cluster(ClusterLock::Restart).await,
+            Wanted::Restart => {
+                self.take_for_cluster(ClusterLock::Restart).await.inspect(|_| restart_lock::note_taken())
+            }
             Wanted::Database { member, status } => match self.client().lock_database(status).await {
                 Ok(Some(held)) => Ok(held),
                 Ok(None) => Err(NotLocked::Snapshot { member: member.to_owned() }),

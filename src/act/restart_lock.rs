@@ -19,6 +19,8 @@ use crate::servers::{ClusterLock, Servers};
 const CHANGE_TTL_S: i64 = 3600;
 /// A release may meet the election that follows a restart or a removal.
 const RELEASES_MAX: u32 = 3;
+/// Unit tests take the lock on a developer's machine, whose files they must not change.
+const KEEPS_NOTE: bool = !cfg!(test);
 
 /// For restarts that are not steps. `client` belongs to another member, which stays up.
 ///
@@ -39,13 +41,18 @@ pub async fn give_back_lock(lock: Lock) {
 pub(super) async fn take(client: &Client, world: &World) -> Result<Taken, etcd::Error> {
     let may_hold = |name: &str| may_hold_lock(world, name);
     let taken = ClusterLock::Restart.try_take(client, &world.unit, may_hold).await?;
-    // The note only saves the others a wait, so a full disk must not prevent the restart.
-    if matches!(taken, Taken::Held(_))
-        && let Err(error) = StateFile::RestartLock.write_text("")
-    {
-        tracing::debug!(%error, "could not record that this unit holds the restart lock");
+    if matches!(taken, Taken::Held(_)) {
+        note_taken();
     }
     Ok(taken)
+}
+
+/// Lets the next hook release the lock of a killed run. That only saves the others a wait, so a full disk must not
+/// prevent the restart.
+pub(super) fn note_taken() {
+    if KEEPS_NOTE && let Err(error) = StateFile::RestartLock.write_text("") {
+        tracing::debug!(%error, "could not record that this unit holds the restart lock");
+    }
 }
 
 /// If this unit holds the lock, it outlasts this run, however that ends.
@@ -108,7 +115,7 @@ fn note_release(released: Result<(), etcd::Error>) {
             return;
         }
     }
-    if let Err(error) = StateFile::RestartLock.remove() {
+    if KEEPS_NOTE && let Err(error) = StateFile::RestartLock.remove() {
         tracing::debug!(%error, "could not remove the local record of the restart lock");
     }
 }
