@@ -163,6 +163,24 @@ pub fn the_port_is_closed_and_a_killed_action_leaves_nothing(model: &Model) {
     assert_eq!(model.run_action(UNIT, &LOCAL)["warning"], Value::Null);
 }
 
+/// The first unit runs the action, and the others check their status while it works on the member of [`UNIT`].
+pub fn another_units_action_is_no_fault_but_leaves_no_lock(model: &Model) {
+    let mut action = None;
+    let held = hold(model, || action = Some(model.start(&["run", "--wait=5m", "etcd/0", "defrag"])));
+    for unit in [UNIT, "etcd/2"] {
+        model.check(unit);
+        assert_eq!(model.shown(unit), "active Healthy with 3 known peers (etcd/1 is being defragmented)");
+    }
+    model.shell("etcd/0", "kill -9 $(pgrep -x dispatch)");
+    held.release();
+    action.unwrap().wait().unwrap();
+    model.check("etcd/0");
+    assert_eq!(model.etcdctl("etcd/0", "get etcd-charm/restart"), "");
+    // The unit takes over the maintenance lock of its killed action.
+    model.run_action("etcd/0", &["compact"]);
+    model.check_all().settle(3);
+}
+
 pub fn a_failed_port_filter_is_in_the_result(model: &Model) {
     model.shell(UNIT, "ln -s /bin/false /usr/local/sbin/nft");
     let warning = model.run_action(UNIT, &LOCAL)["warning"].to_string();

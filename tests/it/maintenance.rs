@@ -31,6 +31,7 @@ fn a_healthy_cluster_is_maintained(kind: Kind) {
     defragmenting_does_not_stop_clients(&model);
     defragmenting::beside_a_slow_disk(&model);
     defragmenting::the_port_is_closed_and_a_killed_action_leaves_nothing(&model);
+    defragmenting::another_units_action_is_no_fault_but_leaves_no_lock(&model);
     defragmenting::a_failed_port_filter_is_in_the_result(&model);
     a_member_that_cannot_be_defragmented_is_not_restarted(&model);
     another_units_full_disk_is_left_alone(&model);

@@ -223,6 +223,7 @@ fn serve(w: &World) -> Option<Next> {
         .or_else(|| users::next(w, &grants::current(w)).filter(|_| keeps_users))
         .or_else(|| service::mend(w))
         .or_else(|| etcd_users::next(w))
+        .or_else(|| defragmentation::is_own_member_in_maintenance(w).then(|| status::next(w)))
         .or_else(|| membership::next(w))
         .or_else(|| restoring::under_way(w).map(Next::Done))
         .or_else(|| deleted::replace_member(w))

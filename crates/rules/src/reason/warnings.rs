@@ -21,7 +21,8 @@ reasons! {
         Active: "{unit} is being defragmented",
         short: "a member is being defragmented",
         flags: Planned,
-        meaning: "That unit is defragmenting its member. Clients use the other members meanwhile.",
+        meaning: "That unit's member serves no requests during its defragmentation. With `defrag_window` or `defrag \
+            local=true`, clients use the other members meanwhile.",
         remedy: "Wait. The warning clears at the first `update-status` after the defragmentation.";
     Crashing { count: u32 = "6", how: String = ", killed by SIGKILL, possibly because the machine ran out of memory", service: &'static str = "snap.etcd.etcd" }
         Active: "etcd has exited {count} times, most recently within the last hour{how}: see journalctl -u {service}",

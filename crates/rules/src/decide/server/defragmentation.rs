@@ -6,6 +6,7 @@
 use etcd_charm_ports::etcd::{Member, MemberId, MemberStatus, Version};
 use etcd_charm_ports::juju::UnitName;
 
+use super::no_space;
 use crate::decide::Next;
 use crate::decide::disasters::restoring;
 use crate::reason::Warning;
@@ -179,12 +180,26 @@ pub(crate) fn opens_s(w: &World) -> Option<u64> {
     w.options.as_ref().ok()?.defrag_window.as_ref()?.window_s(w.now_s)
 }
 
-/// The other unit whose maintenance explains why its member, and no other, is unhealthy. If that unit fails, its lock
-/// expires within a minute.
-pub fn unit_in_maintenance(w: &World) -> Option<&UnitName> {
-    let unit = w.etcd.maintained_by.as_ref().filter(|unit| **unit != w.unit)?;
+/// The unit of the only unhealthy member, if another unit's maintenance explains that. If the unit that does the work
+/// fails, its locks expire within a minute.
+pub fn unit_in_maintenance(w: &World) -> Option<UnitName> {
+    let holder = w.etcd.maintained_by.as_ref().filter(|unit| **unit != w.unit)?;
     let unhealthy = Vec::from_iter(w.members()?.iter().filter(|member| !w.is_healthy(member.id)));
-    matches!(unhealthy[..], [member] if member.name == unit.member_name()).then_some(unit)
+    let [member] = unhealthy[..] else { return None };
+    if member.name == holder.member_name() {
+        return Some(holder.clone());
+    }
+    // `defrag` and `maintain` hold both locks while they work on any running member.
+    let has_both_locks = w.units_in_turn().any(|unit| unit == holder);
+    if !has_both_locks || member.learner || !no_space::is_busy(w, member) {
+        return None;
+    }
+    w.unit.sibling_with_member(&member.name)
+}
+
+/// Whether this unit's server runs without serving because another unit's action is defragmenting it.
+pub(crate) fn is_own_member_in_maintenance(w: &World) -> bool {
+    unit_in_maintenance(w).is_some_and(|unit| unit == w.unit)
 }
 
 /// Another unit's turn is no trouble. This hook's failure comes first, because a full disk may not have recorded it.
@@ -206,11 +221,13 @@ pub(crate) fn missing_nftables(w: &World) -> Option<Warning> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_ports::etcd::{Alarm, AlarmKind};
+    use std::time::Duration;
+
+    use etcd_charm_ports::etcd::{Alarm, AlarmKind, PortAnswer};
 
     use super::*;
     use crate::decide::reports::publication::publication;
-    use crate::decide::rig::worlds::{free, member, settled, three};
+    use crate::decide::rig::worlds::{answer_ports, free, member, settled, three};
     use crate::options::Calendar;
     use crate::world::{Health, OwnServer, Reading, RestartDue};
 
@@ -308,6 +325,41 @@ mod tests {
         assert_eq!(reason.to_string(), "Healthy with 3 known peers (etcd/2 is being defragmented)");
         w.etcd.maintained_by = "etcd/1".parse().ok();
         assert!(matches!(crate::decide::next(&w), Next::Wait(waiting) if waiting.reason().is_unhealthy()));
+    }
+
+    /// The member of etcd/1 does not respond, while etcd/0 holds both locks.
+    fn during_the_action(own: u32) -> World {
+        let mut w = settled(own, &three());
+        w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
+        w.etcd.maintained_by = "etcd/0".parse().ok();
+        w.etcd.restart_holders.insert("etcd/0".parse().unwrap(), Duration::ZERO);
+        answer_ports(&mut w, PortAnswer::Mute, PortAnswer::Open);
+        w
+    }
+
+    #[test]
+    fn a_member_that_another_units_action_defragments_is_no_fault() {
+        let mut own = during_the_action(1);
+        own.etcd.own_server = OwnServer::Silent("timed out".into());
+        for w in [during_the_action(2), own] {
+            let Next::Done(reason) = crate::decide::next(&w) else { panic!("the hook waits") };
+            assert_eq!(reason.to_string(), "Healthy with 3 known peers (etcd/1 is being defragmented)");
+        }
+    }
+
+    #[test]
+    fn the_actions_locks_excuse_only_one_running_member() {
+        let changes: [fn(&mut World); 4] = [
+            |w| w.etcd.restart_holders.clear(),
+            |w| w.etcd.maintained_by = None,
+            |w| answer_ports(w, PortAnswer::Refused, PortAnswer::Refused),
+            |w| drop(w.etcd.health.insert(MemberId(100), Health::Lagging)),
+        ];
+        for (at, change) in changes.iter().enumerate() {
+            let mut w = during_the_action(2);
+            change(&mut w);
+            assert_eq!(unit_in_maintenance(&w), None, "{at}");
+        }
     }
 
     #[test]

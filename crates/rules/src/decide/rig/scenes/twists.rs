@@ -91,6 +91,7 @@ pub(super) const TOLD: [Twist; 43] = [
         w.etcd.fragmented.extend(w.own_status().map(|own| own.member));
         w.host.software.has_nftables = false;
         w.etcd.maintained_by = w.peers.units.keys().next().cloned();
+        w.etcd.restart_holders.extend(w.etcd.maintained_by.clone().map(|unit| (unit, Default::default())));
         if let Ok(options) = &mut w.juju.options {
             options.defrag_window = crate::options::Calendar::parse("hourly");
         }
