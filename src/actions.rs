@@ -100,7 +100,7 @@ enum Follows {
     Nothing,
     /// They may be outdated: after a success they are updated as by a hook.
     Hook,
-    /// They may be outdated, and the action does a hook's work itself, since its outcome depends on that.
+    /// They may be outdated, and the action does a hook's work itself, since its outcome or its parameters decide when.
     OwnHook,
 }
 

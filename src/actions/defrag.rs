@@ -31,7 +31,8 @@ pub(super) async fn run(call: Call<'_>, seen: &Seen, given: &Parameters) -> Resu
     rolling.observe_when_idle().await;
     let work = async |grant| anyhow::Ok(rolling.run(grant).await);
     let mut report = cluster.locks(&world.unit).hold(Wanted::Maintenance, work).await?;
-    if given.local {
+    // The status may still advise a defragmentation.
+    if report.failure.is_none() || given.local {
         call.tell_what_stands_now().await;
     }
     if !is_alone && let Some(command) = defragmentation::local_command(world) {

@@ -89,8 +89,11 @@ pub fn beside_a_slow_disk(model: &Model) {
     let leader = model.raft_leader(&units);
     let follower = units.iter().find(|unit| **unit != leader).unwrap();
     let tracer = Tracer::attach(model, follower, "fdatasync", "300ms");
+    let outdated = ["exec", "--unit", &leader, "--", "status-set", "active", "outdated"];
+    model.run(&outdated);
     let results = model.run_action(&leader, &["defrag"]);
     tracer.release();
+    assert_eq!(model.shown(&leader), "active Healthy with 3 known peers", "the action updates the status");
     assert_eq!(results["members"].as_object().unwrap().len(), units.len(), "{results}");
 }
 
