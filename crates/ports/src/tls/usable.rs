@@ -1,6 +1,7 @@
 //! Whether a certificate and key can serve etcd, checked before anything relies on them. A pair that passes
 //! is accepted by etcd at start, by its members and by its clients.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,8 +37,13 @@ pub fn why_not_usable(
 pub fn issuers(certificate_pem: &str, authorities: &Bundle) -> Bundle {
     let chain = Certificate::parse_chain(certificate_pem).unwrap_or_default();
     let Some((leaf, intermediates)) = chain.split_first() else { return Bundle::default() };
-    let then_s = leaf.not_before_s.midpoint(leaf.not_after_s);
-    let leads_to = |authority: &&Certificate| signed(leaf, intermediates, &[authority], then_s).is_ok();
+    let middle_s = leaf.not_before_s.midpoint(leaf.not_after_s);
+    // An intermediate may cover only a part of the leaf's lifetime.
+    let nearest_s = |ca: &Certificate| middle_s.max(ca.not_before_s).min(ca.not_after_s);
+    let times_s: BTreeSet<i64> = intermediates.iter().map(nearest_s).chain([middle_s]).collect();
+    let leads_to = |authority: &&Certificate| {
+        times_s.iter().any(|then_s| signed(leaf, intermediates, &[authority], *then_s).is_ok())
+    };
     authorities.certificates().iter().filter(leads_to).cloned().collect()
 }
 
@@ -289,6 +295,9 @@ mod tests {
         assert_eq!(judged(&made, &root.pem, &[]), why(NOT_SIGNED));
         made.certificate.push_str(&between.pem);
         assert_eq!(judged(&made, &root.pem, &[]), None);
+        let outlasting = leaf(&between, &BOTH, NOW_S - DAY_S, NOW_S + 365 * DAY_S).certificate + &between.pem;
+        let roots = Bundle::parse(&root.pem).unwrap();
+        assert_eq!(issuers(&outlasting, &roots), roots, "the intermediate ends before the leaf's middle");
     }
 
     #[test]
