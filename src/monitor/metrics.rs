@@ -7,10 +7,10 @@ use etcd_charm_ports::clock;
 use etcd_charm_ports::host::record;
 use etcd_charm_ports::paths::COMMON;
 use etcd_charm_ports::paths::backups::{REPORT, REPORTS};
-use etcd_charm_ports::tls::{self, Certificate, Validity};
+use etcd_charm_ports::tls::{self, Bundle, Validity};
 use etcd_charm_rules::decide::access::expiry;
-use etcd_charm_rules::world::InstalledCertificates;
 use etcd_charm_rules::world::backups::BackupReport;
+use etcd_charm_rules::world::lifetimes::{self, CertificateLifetime, Role};
 use etcd_charm_rules::world::reserve::MemberDisk;
 
 use super::health;
@@ -42,23 +42,16 @@ pub(super) struct Settings {
 /// The text of all metrics at this moment.
 pub(super) fn now(Settings { has_store, ca_change_s, shared, clients, has_diverged }: Settings) -> String {
     let text = |name| record::text(format!("{COMMON}/{name}.crt")).ok().flatten().unwrap_or_default();
-    let (server, client) = (text("server"), text("client"));
-    // Of the CAs only those in use count: an earlier one stays in the file for a while.
-    let issuers =
-        InstalledCertificates::read(&text("ca"), &[&server]).map(|own| own.issuers).unwrap_or_default();
-    let ca = issuers.certificates().iter().min_by_key(|ca| ca.not_after_s).cloned();
-    let all = [("ca", ca), ("server", Certificate::leaf(&server)), ("client", Certificate::leaf(&client))];
-    let all = all.into_iter().filter_map(|(name, one)| {
-        let Certificate { not_before_s, not_after_s, .. } = one?;
-        Some((name.to_owned(), Validity { not_before_s, not_after_s }))
-    });
-    let shared = shared.map(|life| ("shared".to_owned(), life));
+    let trusted = Bundle::parse(&text("ca")).unwrap_or_default();
+    let mut in_use =
+        lifetimes::in_use(&trusted, &[(Role::Server, &text("server")), (Role::Client, &text("client"))]);
+    in_use.extend(shared.map(|validity| CertificateLifetime { role: Role::Shared, validity }));
     let clients = clients.into_iter().filter(|(_, life)| !expiry::is_abandoned(life, clock::now_s()));
     let clients = clients.map(|(name, life)| (format!("client:{name}"), life));
     let facts = Facts {
         has_store,
         report: record::read(&format!("{REPORTS}/{REPORT}")).ok().flatten(),
-        certificates: all.chain(shared).chain(clients).collect(),
+        certificates: first_to_expire(in_use).into_iter().chain(clients).collect(),
     };
     let healthy = gauge(
         "member_healthy",
@@ -78,6 +71,16 @@ pub(super) fn now(Settings { has_store, ca_change_s, shared, clients, has_diverg
         + &observe::configured_room().map(|room| disks(&room.disks())).unwrap_or_default()
         + &backups(&facts, clock::now_s())
         + &certificates(&facts, tls::seconds(clock::now_s()))
+}
+
+/// For each label, the certificate that expires first. All CAs share one label.
+fn first_to_expire(mut all: Vec<CertificateLifetime>) -> BTreeMap<String, Validity> {
+    all.sort_by_key(|one| one.validity.not_after_s);
+    let mut first = BTreeMap::new();
+    for CertificateLifetime { role, validity } in all {
+        first.entry(role.to_string()).or_insert(validity);
+    }
+    first
 }
 
 fn head(name: &str, help: &str) -> String {
@@ -205,6 +208,17 @@ mod tests {
             "certificate_life_left_ratio{certificate=\"server\"} 0.2000",
         ];
         assert_eq!(series(&certificates(&facts, 8 * 86_400)), expected);
+    }
+
+    #[test]
+    fn the_ca_label_shows_the_ca_of_the_chain_that_expires_first() {
+        let until = |not_after_s| Validity { not_before_s: 0, not_after_s };
+        let all = [(Role::Ca, 900), (Role::Intermediate, 5), (Role::Server, 365)];
+        let all = all.map(|(role, end_s)| CertificateLifetime { role, validity: until(end_s) });
+        assert_eq!(
+            first_to_expire(all.into()),
+            [("ca".into(), until(5)), ("server".into(), until(365))].into()
+        );
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub use shows_only;
 pub use authority::{Authority, Validity};
 pub use bundle::Bundle;
 pub use certificate::{Certificate, PemError, key_matches, provider, seconds};
-pub use chain::in_order;
+pub use chain::{in_order, intermediates};
 pub use request::{Asked, COMMON_NAME_CHARACTERS, KeyKind, Request, asked};
 pub use revocation::{revocation_list, revoked, serial_for};
 pub use server::server_settings;

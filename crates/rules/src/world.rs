@@ -25,6 +25,7 @@ pub mod history;
 mod host;
 mod inherited;
 mod kept;
+pub mod lifetimes;
 pub mod limits;
 pub mod links;
 mod members;

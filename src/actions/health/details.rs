@@ -15,9 +15,9 @@ use crate::observe::{self, Local};
 /// The results that need no answer from Juju.
 pub(super) async fn of_machine(look: &Local) -> Section {
     let mut results = Results::new();
-    if let Some(certificates) = &look.host.tls.certificates {
-        let days = certificates.days_left(clock::now_s()).to_string();
-        results.insert("certificates.days-left".to_owned(), days);
+    let certificates = look.host.tls.certificates.as_ref();
+    if let Some(days) = certificates.and_then(|own| own.days_left(clock::now_s(), |_| true)) {
+        results.insert("certificates.days-left".to_owned(), days.to_string());
     }
     if !look.host.disk.kept.copies.is_empty() {
         results.insert("old-data.copies".to_owned(), look.host.disk.kept.paths());

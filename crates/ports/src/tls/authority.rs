@@ -25,6 +25,19 @@ pub struct Validity {
     pub not_after_s: i64,
 }
 
+impl Validity {
+    /// When the last third of the lifetime begins (Unix time, in seconds).
+    pub fn due_s(&self) -> i64 {
+        let life = self.not_after_s.saturating_sub(self.not_before_s);
+        self.not_before_s.saturating_add(life / 3 * 2)
+    }
+
+    /// When half of that last third is over (Unix time, in seconds).
+    pub fn overdue_s(&self) -> i64 {
+        self.due_s().midpoint(self.not_after_s)
+    }
+}
+
 /// A certificate authority. Whoever has its key can create members and clients.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Authority {

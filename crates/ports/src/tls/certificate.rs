@@ -11,6 +11,7 @@ use rustls::sign::CertifiedKey;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::Validity;
 use super::memo::{Memo, recall};
 use crate::digest::{hex, sha256};
 
@@ -128,15 +129,19 @@ impl Certificate {
         now_s >= self.due_s()
     }
 
-    /// When the last third of its lifetime begins (Unix time, in seconds).
-    pub fn due_s(&self) -> i64 {
-        let life = self.not_after_s.saturating_sub(self.not_before_s);
-        self.not_before_s.saturating_add(life / 3 * 2)
+    /// Its lifetime.
+    pub fn validity(&self) -> Validity {
+        Validity { not_before_s: self.not_before_s, not_after_s: self.not_after_s }
     }
 
-    /// When half of that last third is over (Unix time, in seconds).
+    /// See [`Validity::due_s`].
+    pub fn due_s(&self) -> i64 {
+        self.validity().due_s()
+    }
+
+    /// See [`Validity::overdue_s`].
     pub fn overdue_s(&self) -> i64 {
-        self.due_s().midpoint(self.not_after_s)
+        self.validity().overdue_s()
     }
 
     /// Its names and addresses as text, whichever of the two each is written as.

@@ -1,6 +1,7 @@
 //! A certificate with the chain to its CA, in the order that TLS requires: leaf first, each certificate
 //! followed by its issuer.
 
+use super::bundle::Bundle;
 use super::certificate::{Certificate, PemError};
 
 /// The leaf in `certificate_pem`, followed by its chain from everything else there and in `others_pem`, in
@@ -21,6 +22,21 @@ pub fn in_order(certificate_pem: &str, others_pem: &[String]) -> Result<String, 
     Ok(ordered.iter().map(Certificate::to_pem).collect())
 }
 
+/// The CAs in a chain (leaf first) on which a client depends if it trusts `trusted`. A client ignores whatever follows a
+/// trusted CA, such as a cross-signed copy of it, and prefers a renewed intermediate to its expired predecessor.
+pub fn intermediates(chain_pem: &str, trusted: &Bundle) -> Vec<Certificate> {
+    let chain = Certificate::parse_chain(chain_pem).unwrap_or_default();
+    let Some((mut last, rest)) = chain.split_first() else { return Vec::new() };
+    let mut path = Vec::new();
+    while !trusted.certificates().iter().any(|ca| ca.subject == last.issuer) {
+        let candidates = rest.iter().filter(|one| one.subject == last.issuer && !path.contains(*one));
+        let Some(issuer) = candidates.max_by_key(|one| one.not_after_s) else { break };
+        path.push(issuer.clone());
+        last = issuer;
+    }
+    path
+}
+
 #[cfg(test)]
 mod tests {
     use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
@@ -39,6 +55,21 @@ mod tests {
             None => params.self_signed(&key),
         };
         (certificate.unwrap().pem().replace("\r\n", "\n"), Issuer::new(params, key))
+    }
+
+    #[test]
+    fn only_the_intermediates_below_a_trusted_ca_count() {
+        let (root_pem, root) = made("root", None);
+        let (upper_pem, upper) = made("upper", Some(&root));
+        let (lower_pem, lower) = made("lower", Some(&upper));
+        let chain =
+            [made("leaf", Some(&lower)).0, made("unrelated", Some(&root)).0, upper_pem.clone(), lower_pem];
+        let names = |trusted: &str| {
+            let path = intermediates(&chain.concat(), &Bundle::parse(trusted).unwrap());
+            Vec::from_iter(path.into_iter().filter_map(|ca| ca.common_name))
+        };
+        assert_eq!(names(&root_pem), ["lower", "upper"]);
+        assert_eq!(names(&upper_pem), ["lower"]);
     }
 
     #[test]

@@ -12,8 +12,6 @@ pub mod notice;
 pub(crate) mod own_request;
 pub(crate) mod related_authority;
 
-use etcd_charm_ports::tls::{self, Certificate};
-
 use crate::decide::{Next, wording};
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::changes;
@@ -85,7 +83,8 @@ fn rejected(w: &World, authority: &str) -> Option<Reason> {
 /// only new certificates help.
 pub(crate) fn expired(w: &World) -> Option<Reason> {
     let certificates = w.host.tls.certificates.as_ref().filter(|own| own.are_useless(w.now_s))?;
-    let what = if certificates.days_left(w.now_s) < 0 { "have expired" } else { "are not valid yet" };
+    let has_expired = certificates.days_left(w.now_s, |_| true).is_some_and(|days| days < 0);
+    let what = if has_expired { "have expired" } else { "are not valid yet" };
     let awaited = || format!("waiting for new ones from {}", w.authority.signer());
     let why = trouble(w).map_or_else(awaited, |trouble| trouble.to_string());
     Some(CertificateReason::Expired { what, why }.into())
@@ -97,11 +96,7 @@ pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
     let successors =
         if w.is_outdated() { None } else { ca_rotation::pending(w).and_then(InstalledCertificates::of) };
     let own = successors.as_ref().or(w.host.tls.certificates.as_ref())?;
-    let is_overdue = |ca: &&Certificate| tls::seconds(w.now_s) >= ca.overdue_s();
-    let authorities = own.issuers.certificates().iter().filter(is_overdue);
-    let leaves_s = own.is_overdue(w.now_s).then(|| tls::seconds(own.not_after_s));
-    let ends_s = authorities.map(|ca| ca.not_after_s).chain(leaves_s).min()?;
-    let days = ends_s.saturating_sub(tls::seconds(w.now_s)).div_euclid(86_400);
+    let days = own.days_left(w.now_s, |one| one.is_overdue(w.now_s))?;
     let within = if days < 1 { "a day".to_owned() } else { format!("{} days", days + 1) };
     let (authority, application) = (w.authority.signer().to_owned(), w.unit.application());
     let remedy = if w.is_outdated() {
@@ -150,8 +145,9 @@ fn asking(w: &World) -> Reason {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{done, ready, settled, three};
+    use crate::decide::rig::worlds::{done, ready, set_lifetime, settled, three};
     use crate::options::Options;
+    use crate::world::lifetimes::Role;
     use crate::world::{Membership, OwnServer};
 
     #[test]
@@ -182,7 +178,7 @@ mod tests {
         w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
         let told = |w: &World| done(crate::decide::next(w)).to_string();
         assert!(told(&w).contains("recover-quorum"), "{}", told(&w));
-        w.host.tls.certificates.as_mut().unwrap().not_after_s = w.now_s - 1;
+        set_lifetime(&mut w, Role::Server, -86_400..-1);
         w.authority.answer = AuthorityReply::Nothing;
         let expired =
             "blocked This unit's certificates have expired, so nobody accepts them (check its clock too): ";
@@ -197,8 +193,7 @@ mod tests {
     fn certificates_that_nobody_has_renewed_block_the_unit_in_their_last_week() {
         let mut w = settled(0, &three());
         let told = |w: &World| done(crate::decide::next(w)).to_string();
-        let own = w.host.tls.certificates.as_mut().unwrap();
-        (own.due_s, own.not_after_s) = (w.now_s - 100 * 86_400, w.now_s + 7 * 86_400);
+        set_lifetime(&mut w, Role::Server, -300 * 86_400..7 * 86_400);
         assert_eq!(
             told(&w),
             "active Healthy with 3 known peers (certificates expire in 7 days: check why their provider has not renewed them or its CA)"
@@ -208,11 +203,8 @@ mod tests {
             issue new certificates, or run juju config etcd certificate_authority=internal";
         assert_eq!(told(&w), blocked);
         let mut w = settled(0, &three());
-        let now_s = tls::seconds(w.now_s);
         for (age_s, is_late) in [(1000, false), (100_000, true)] {
-            let life = tls::Validity { not_before_s: now_s - age_s, not_after_s: now_s + 1000 };
-            let ca = tls::Authority::create("ca", life).unwrap().certificate_pem;
-            w.host.tls.certificates.as_mut().unwrap().issuers = tls::Bundle::parse(&ca).unwrap();
+            set_lifetime(&mut w, Role::Ca, -age_s..1000);
             assert_eq!(not_renewed(&w).is_some_and(|why| why.to_string().contains("within a day")), is_late);
         }
     }

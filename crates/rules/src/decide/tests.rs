@@ -14,6 +14,7 @@ use crate::relations::cluster::ClusterRecord;
 use crate::state::installation::Installation;
 use crate::state::upgrade::RefusedUpgrade;
 use crate::step::{Removal, Step, StepKind};
+use crate::world::lifetimes::Role;
 use crate::world::*;
 
 #[test]
@@ -368,8 +369,7 @@ fn a_version_that_cannot_be_rolled_back_is_reported_until_it_serves() {
 #[test]
 fn expiring_certificates_are_reported_in_time() {
     let mut w = settled(0, &three());
-    let certificates = w.host.tls.certificates.as_mut().unwrap();
-    (certificates.due_s, certificates.not_after_s) = (w.now_s - 14 * 86_400, w.now_s + 13 * 86_400 - 1);
+    set_lifetime(&mut w, Role::Server, -68 * 86_400..13 * 86_400 - 1);
     let told = "active Healthy with 3 known peers (certificates expire in 12 days: check why their provider has not renewed them or its CA)";
     assert_eq!(done(next(&w)).to_string(), told);
     assert!(certificates_need_a_look(&w.host, w.now_s));

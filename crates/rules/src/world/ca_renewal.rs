@@ -10,6 +10,7 @@ use crate::relations::csr::{CsrReplies, Signed};
 #[derive(Debug)]
 pub struct Issued {
     leaf: Certificate,
+    intermediates: Vec<Certificate>,
     ca: Certificate,
 }
 
@@ -18,16 +19,24 @@ impl Issued {
     pub fn new(certificate: &str, cas: &Bundle) -> Option<Issued> {
         let ca =
             tls::issuers(certificate, cas).certificates().iter().max_by_key(|ca| ca.not_after_s)?.clone();
-        Some(Issued { leaf: Certificate::leaf(certificate)?, ca })
+        Some(Issued {
+            leaf: Certificate::leaf(certificate)?,
+            intermediates: tls::intermediates(certificate, cas),
+            ca,
+        })
     }
 
     fn answered(signed: &Signed) -> Option<Issued> {
         Issued::new(&signed.certificate, &Bundle::parse(&signed.ca).ok()?)
     }
 
-    /// Whether both are within their lifetimes.
+    fn chain(&self) -> impl Iterator<Item = &Certificate> {
+        [&self.leaf, &self.ca].into_iter().chain(&self.intermediates)
+    }
+
+    /// Whether the whole chain is valid.
     pub fn is_valid(&self, now_s: u64) -> bool {
-        self.leaf.is_valid(tls::seconds(now_s)) && self.ca.is_valid(tls::seconds(now_s))
+        self.chain().all(|one| one.is_valid(tls::seconds(now_s)))
     }
 
     /// Until when it stays in use for the sake of packed credentials. That is just before a critical alert would wake
@@ -41,11 +50,11 @@ impl Issued {
         self.before_end_s(DAY_S, 16)
     }
 
-    /// When the first of the two has `margin_s` left, or one of so many `parts` of its life if that is less.
+    /// When the first certificate of the chain has `margin_s` left, or one of so many `parts` of its life if that is less.
     fn before_end_s(&self, margin_s: i64, parts: i64) -> u64 {
-        let [of_leaf, of_ca] = [&self.leaf, &self.ca]
-            .map(|one| one.not_after_s - margin_s.min((one.not_after_s - one.not_before_s) / parts));
-        u64::try_from(of_leaf.min(of_ca)).unwrap_or(0)
+        let before_end_s =
+            |one: &Certificate| one.not_after_s - margin_s.min((one.not_after_s - one.not_before_s) / parts);
+        u64::try_from(self.chain().map(before_end_s).fold(i64::MAX, i64::min)).unwrap_or(0)
     }
 }
 
@@ -85,7 +94,7 @@ impl CsrReplies {
     /// When a certificate (PEM) that outlasts its CA is requested again: after two thirds of the time that the CA had
     /// left, but at most once a day.
     pub fn ca_due_s(&self, certificate: &str, asked_s: u64) -> Option<u64> {
-        let Issued { leaf, ca } = Issued::new(certificate, &self.cas())?;
+        let Issued { leaf, ca, .. } = Issued::new(certificate, &self.cas())?;
         if leaf.not_after_s <= ca.not_after_s {
             return None;
         }

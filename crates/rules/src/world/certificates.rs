@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use etcd_charm_ports::tls::{self, Bundle, Certificate, DAY_S, seconds};
+use etcd_charm_ports::tls::{self, Bundle, Certificate, seconds};
 
 use super::Credentials;
+use super::lifetimes::{self, CertificateLifetime, Role};
 
 /// Facts about the certificates on this machine, as far as they can be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub struct InstalledCertificates {
     pub not_after_s: u64,
     /// When the first of the two is due (Unix time, in seconds).
     pub due_s: u64,
+    /// The lifetimes of the two certificates and of their CAs, for reports.
+    pub lifetimes: Vec<CertificateLifetime>,
 }
 
 impl InstalledCertificates {
@@ -37,6 +40,7 @@ impl InstalledCertificates {
         let earliest = |time: fn(&Certificate) -> i64| {
             own.iter().map(time).min().and_then(|time_s| u64::try_from(time_s).ok()).unwrap_or(0)
         };
+        let chains = Vec::from_iter([Role::Server, Role::Shared].into_iter().zip(leaves.iter().copied()));
         Some(InstalledCertificates {
             issuers: issuers.fold(Bundle::default(), |all, more| all.union(&more)).sorted(),
             addresses: own
@@ -45,37 +49,23 @@ impl InstalledCertificates {
                 .unwrap_or_default(),
             not_after_s: earliest(|certificate| certificate.not_after_s),
             due_s: earliest(Certificate::due_s),
+            lifetimes: lifetimes::in_use(&trusted, &chains),
             trusted,
         })
     }
 
-    /// Whether a certificate is well into the last third of its lifetime, which one that is being renewed
-    /// never reaches.
-    pub fn is_overdue(&self, now_s: u64) -> bool {
-        now_s >= self.due_s.midpoint(self.not_after_s)
-    }
-
-    /// Whether nobody accepts them at this time: one of the two has expired, or no CA that signed them is
-    /// valid.
+    /// Whether nobody accepts them at this time: one of the two or an intermediate CA has expired, or no CA that signed
+    /// them is valid.
     pub fn are_useless(&self, now_s: u64) -> bool {
         let authorities = self.issuers.certificates();
         let is_signed = authorities.is_empty() || authorities.iter().any(|one| one.is_valid(seconds(now_s)));
-        self.not_after_s < now_s || !is_signed
+        let is_chain_broken =
+            self.days_left(now_s, |one| one.role == Role::Intermediate).is_some_and(|days| days < 0);
+        self.not_after_s < now_s || !is_signed || is_chain_broken
     }
 
-    /// Whole days until the first certificate or CA in use expires; negative if one has.
-    pub fn days_left(&self, now_s: u64) -> i64 {
-        days(seconds(self.not_after_s), now_s).min(self.days_left_of_authorities(now_s))
+    /// Whole days until the first of the certificates that `counts` selects expires; negative if one has.
+    pub fn days_left(&self, now_s: u64, counts: impl Fn(&CertificateLifetime) -> bool) -> Option<i64> {
+        self.lifetimes.iter().filter(|one| counts(one)).map(|one| one.days_left(now_s)).min()
     }
-
-    /// The same for the CAs only.
-    pub fn days_left_of_authorities(&self, now_s: u64) -> i64 {
-        let ends = self.issuers.certificates().iter().map(|authority| authority.not_after_s);
-        days(ends.min().unwrap_or(i64::MAX), now_s)
-    }
-}
-
-/// Whole days until then; negative if that has passed.
-fn days(end_s: i64, now_s: u64) -> i64 {
-    end_s.saturating_sub(seconds(now_s)).div_euclid(DAY_S)
 }

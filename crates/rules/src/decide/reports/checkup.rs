@@ -140,6 +140,7 @@ pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
         check("same-data", cluster::same_data(w, measured)),
         check("alarms", cluster::alarms(w, measured)),
         check("links", cluster::links(w)),
+        check("certificates", exposure::certificates(w)),
         check("client-certificates", client_certificates(w)),
         check("voters", cluster::voters(w)),
         check("zones", cluster::zones(w)),

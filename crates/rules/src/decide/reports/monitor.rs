@@ -3,7 +3,7 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
-use etcd_charm_ports::tls::Certificate;
+use etcd_charm_ports::tls::Validity;
 
 use crate::decide::access::expiry;
 use crate::decide::certificates::notice;
@@ -15,6 +15,7 @@ use crate::relations::Endpoint;
 use crate::step::{Step, StepKind};
 use crate::world::World;
 use crate::world::comparison::Divergence;
+use crate::world::lifetimes::{self, Role};
 
 /// Where the charm's metrics are served.
 #[derive(Debug, Clone, Copy)]
@@ -75,7 +76,7 @@ pub(crate) fn unit(w: &World) -> Option<String> {
     if let Some(at_s) = changes_s.chain(notice::ends_s(w)).min() {
         arguments += &format!(" ca-change={at_s}");
     }
-    if let Some(shared) = w.host.shared_pair().and_then(|pair| Certificate::leaf(&pair.certificate)) {
+    if let Some(shared) = shared_lifetime(w) {
         arguments += &format!(" shared={}..{}", shared.not_before_s, shared.not_after_s);
     }
     for client in expiry::all(w).iter().filter(|client| !client.is_temporary()) {
@@ -91,6 +92,15 @@ pub(crate) fn unit(w: &World) -> Option<String> {
     let member = w.host.tls.port_trust.member.as_ref().map_or("none", |certificate| &certificate.fingerprint);
     let template = include_str!("../../../../../templates/etcd-monitor.service");
     Some(template.replace("{member}", member).replace("{arguments}", &arguments))
+}
+
+/// The service cannot read the shared client certificate, so it is told the lifetime of that certificate, or of its
+/// intermediate CA if that expires first.
+fn shared_lifetime(w: &World) -> Option<Validity> {
+    let chain = [(Role::Shared, w.host.shared_pair()?.certificate.as_str())];
+    let all = lifetimes::in_use(&w.host.tls.certificates.as_ref()?.trusted, &chain);
+    let below_ca = all.iter().filter(|one| one.role != Role::Ca);
+    below_ca.map(|one| one.validity).min_by_key(|validity| validity.not_after_s)
 }
 
 /// Where the service listens for a related Prometheus: at this port, on the same addresses as etcd's client port.

@@ -179,9 +179,9 @@ pub fn crashing(host: &Host) -> Option<Warning> {
 }
 
 /// An early warning: certificates that are being renewed never get this close.
-fn ending(host: &Host, now_s: u64) -> Option<Warning> {
+pub(super) fn ending(host: &Host, now_s: u64) -> Option<Warning> {
     let own = host.tls.certificates.as_ref()?;
-    let days = if own.is_overdue(now_s) { own.days_left(now_s) } else { own.days_left_of_authorities(now_s) };
+    let days = own.days_left(now_s, |one| one.role.is_ca() || one.is_overdue(now_s))?;
     (days < CERTIFICATE_WARNING_DAYS).then_some(Warning::Expiring { days })
 }
 

@@ -1,6 +1,7 @@
 //! Worlds for tests of the runbook: a unit in its first hook, one that is ready, one in a settled cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use etcd_charm_ports::etcd::{Alarm, AlarmKind, ClusterId, Member, MemberId, MemberStatus, PortAnswer};
@@ -8,7 +9,7 @@ use etcd_charm_ports::host::disk::{Free, Inodes};
 use etcd_charm_ports::host::{EtcdctlWrapper, Installed};
 use etcd_charm_ports::juju::{Databag, Status};
 use etcd_charm_ports::paths::DATA;
-use etcd_charm_ports::tls::Bundle;
+use etcd_charm_ports::tls::{self, Bundle, Validity};
 
 use crate::decide::*;
 use crate::event::Event;
@@ -22,6 +23,7 @@ use crate::state::snapd_options::{Hold, SnapdRecord};
 use crate::step::Step;
 use crate::world::consistency::StartupCheck;
 use crate::world::contact::{Contact, targets};
+use crate::world::lifetimes::{CertificateLifetime, Role};
 use crate::world::*;
 use crate::world::{Daemons, Disk, FullDatabase, OwnMember, Owner, Server, Software, Source, Tls, Volume};
 
@@ -244,10 +246,25 @@ pub fn ready(number: u32) -> World {
         addresses: w.addresses.all.iter().filter_map(|address| address.parse().ok()).collect(),
         not_after_s: 2_000_000_000 + 300 * 86_400,
         due_s: 2_000_000_000 + 200 * 86_400,
+        lifetimes: Vec::new(),
     });
+    set_lifetime(&mut w, Role::Server, 0..300 * 86_400);
     w.host.tls.trusted = Some(credentials().ca);
     w.authority.answer = AuthorityReply::Usable(credentials());
     w
+}
+
+/// Gives the certificate in this role a lifetime, in seconds from now.
+pub fn set_lifetime(w: &mut World, role: Role, from_now_s: Range<i64>) {
+    let now_s = tls::seconds(w.now_s);
+    let validity = Validity { not_before_s: now_s + from_now_s.start, not_after_s: now_s + from_now_s.end };
+    let own = w.host.tls.certificates.as_mut().unwrap();
+    own.lifetimes.retain(|one| one.role != role);
+    own.lifetimes.push(CertificateLifetime { role, validity });
+    if role == Role::Server {
+        own.not_after_s = validity.not_after_s.unsigned_abs();
+        own.due_s = validity.due_s().unsigned_abs();
+    }
 }
 
 pub fn member(number: u32, learner: bool) -> Member {

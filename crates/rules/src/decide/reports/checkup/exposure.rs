@@ -5,7 +5,8 @@ use etcd_charm_ports::etcd::Users;
 use super::Finding;
 use crate::decide::access::listing::Rights;
 use crate::decide::access::{expiry, listing};
-use crate::decide::reports::monitoring;
+use crate::decide::certificates;
+use crate::decide::reports::{monitoring, warnings};
 use crate::relations::Endpoint;
 use crate::relations::access::Holder;
 use crate::remedy::joined;
@@ -45,6 +46,16 @@ fn unrestricted_prometheus(w: &World, users: &Reading<Users>) -> Option<Finding>
         return Some(finding.see_status(w));
     }
     Some(finding.config(w, "client_access=by_role"))
+}
+
+/// A finding if a certificate that this unit uses, or one of its CAs, expires soon.
+pub(super) fn certificates(w: &World) -> Option<Finding> {
+    if w.host.tls.certificates.is_none() {
+        return Some(Finding::new("this unit has no certificates").see_status(w));
+    }
+    let urgent = certificates::expired(w).or_else(|| certificates::not_renewed(w));
+    let problem = urgent.map(|reason| reason.to_string());
+    problem.or_else(|| Some(warnings::ending(&w.host, w.now_s)?.to_string())).map(Finding::new)
 }
 
 /// A finding if a named client's certificate needs renewal. Each renewal overwrites the previous archive, so the

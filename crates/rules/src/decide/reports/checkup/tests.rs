@@ -6,12 +6,13 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::decide::Next;
-use crate::decide::rig::worlds::{consumer, converge_files, free, member, settled, three};
+use crate::decide::rig::worlds::{consumer, converge_files, free, member, set_lifetime, settled, three};
 use crate::options::Options;
 use crate::relations::access::{Grant, Holder};
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::step::Step;
 use crate::world::backups::{BackupReport, BackupService, Figures, PrivateKeys};
+use crate::world::lifetimes::Role;
 use crate::world::{ConfigFile, Health, Membership, MonitorService, RestartDue};
 
 struct Scene {
@@ -117,6 +118,16 @@ fn what_is_counts_and_not_what_is_configured() {
         it.w.etcd.versions.remove(&MemberId(102));
     };
     assert_eq!(not_ok(stopped), ["links", "voters", "room", "etcd"]);
+}
+
+#[test]
+fn any_certificate_of_the_chain_is_reported_before_it_expires() {
+    for role in [Role::Server, Role::Intermediate, Role::Ca] {
+        for days in [20, 5, -1] {
+            let ending = |it: &mut Scene| set_lifetime(&mut it.w, role, -300 * 86_400..days * 86_400);
+            assert_eq!(not_ok(ending), ["certificates"], "{role:?}, {days} days");
+        }
+    }
 }
 
 #[test]

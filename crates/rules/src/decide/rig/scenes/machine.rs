@@ -11,7 +11,7 @@ use proptest::sample::select;
 use super::choices::{Disk, Exchange, File, Listed, Machine, Papers, Reply, Scene, Setup, Volume};
 use super::cluster::{ANOTHER, listed};
 use super::volume::volume;
-use crate::decide::rig::worlds::CLUSTER;
+use crate::decide::rig::worlds::{CLUSTER, set_lifetime};
 use crate::decide::server::service;
 use crate::options::Options;
 use crate::relations::recovery_mark::RecoveryMark;
@@ -19,6 +19,7 @@ use crate::state::installation::Installation;
 use crate::state::recovery::{self, Recovery};
 use crate::state::restore::Journal;
 use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
+use crate::world::lifetimes::Role;
 use crate::world::{
     ConfigFile, Data, Host, Leftover, LeftoverKind, OwnServer, Owner, Reading, RestartDue, Service,
     TrackedChannel, World,
@@ -210,7 +211,7 @@ impl Machine {
         match self.papers {
             Papers::Good => {}
             Papers::None => w.host.tls.credentials = None,
-            Papers::Over => certificates.not_after_s = w.now_s - 1,
+            Papers::Over => set_lifetime(w, Role::Server, -86_400..-1),
             Papers::OfAnotherAddress => {
                 certificates.addresses = ["10.9.9.9".parse().expect("an address")].into()
             }
