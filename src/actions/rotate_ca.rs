@@ -1,6 +1,6 @@
 //! `rotate-ca`: previews or requests the replacement of every CA that the charm holds. Hooks do the work.
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, bail};
 use etcd_charm_rules::decide::access::requested_rotation::{self, Plan};
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,10 @@ pub(crate) struct Parameters {
 }
 
 pub(super) async fn run(call: Call<'_>, world: &World, given: &Parameters) -> Result<Report> {
+    let obstacle = requested_rotation::why_not_start(world);
+    if let Some(why) = obstacle.as_ref().filter(|_| given.confirm) {
+        bail!("nothing was started: {why}");
+    }
     let plan = requested_rotation::plan(world).map_err(|why| anyhow!("nothing was started: {why}"))?;
     let mut results = effects(world, &plan);
     if !given.confirm {
@@ -23,6 +27,7 @@ pub(super) async fn run(call: Call<'_>, world: &World, given: &Parameters) -> Re
             "nothing was changed; to start: juju run {application}/leader rotate-ca confirm=true --wait=10m"
         );
         results.insert("next".to_owned(), next);
+        results.extend(obstacle.map(|why| ("not-ready".to_owned(), why)));
         return Ok(Report::of(results));
     }
     clients::record(world, &plan.access, call.tools).await?;

@@ -14,6 +14,7 @@ use crate::reason::Warning;
 use crate::relations::access::{AccessList, Holder};
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::relations::retired::{Retired, key_digest};
+use crate::world::naming::unit_or_name;
 use crate::world::{Peer, World};
 
 /// A rotation that can start now, and whom it affects.
@@ -71,6 +72,26 @@ pub fn plan(w: &World) -> Result<Plan, String> {
         affected.insert(grant.owner.clone());
     }
     Ok(plan)
+}
+
+/// Why a rotation must not start now, although it can be planned: it would wait for a member that is down, and hand the
+/// new keys to that member's machine when it returns.
+pub fn why_not_start(w: &World) -> Option<String> {
+    if !w.peers.access.retired.is_empty() {
+        return None;
+    }
+    let down = w.last_known().iter().filter(|member| !w.is_healthy(member.id) && !w.is_lagging(member.id));
+    let names = Vec::from_iter(down.map(|member| unit_or_name(w, member)));
+    let verb = match names.len() {
+        0 => return None,
+        1 => "is",
+        _ => "are",
+    };
+    Some(format!(
+        "{} {verb} down, and the rotation needs every member; if a machine was stolen, remove its unit first, or it \
+         will get the new keys; otherwise bring the member back, and run this action again",
+        names.join(", ")
+    ))
 }
 
 /// All CAs and server keys that the charm can replace. Older generations may still be trusted for named clients.

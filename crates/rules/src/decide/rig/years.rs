@@ -219,7 +219,7 @@ mod slow {
         let all: [(usize, &[Op]); 3] = [
             (1, &[RotateCa, Pass(1), Unrelate(0), RotateCa]),
             (2, &[RotateCa, AddUnit, Lead(1)]),
-            (3, &[SwitchOff(2, 5), RotateCa]),
+            (3, &[RotateCa, SwitchOff(2, 5)]),
         ];
         for (units, ops) in all {
             for mode in MODES {

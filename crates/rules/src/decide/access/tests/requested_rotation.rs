@@ -1,6 +1,6 @@
 //! What the operator sees of `rotate-ca`, and what becomes of named clients.
 
-use crate::decide::access::requested_rotation::{note, plan};
+use crate::decide::access::requested_rotation::{note, plan, why_not_start};
 use crate::decide::rig::access::Cluster;
 
 fn progress(cluster: &mut Cluster) -> String {
@@ -12,8 +12,8 @@ fn only_a_named_client_with_new_credentials_outlasts_the_rotation() {
     let mut cluster = Cluster::own(3);
     cluster.pack("alice");
     cluster.pack("dave");
-    cluster.stop(2);
     cluster.rotate_ca();
+    cluster.stop(2);
     cluster.wait(0);
     assert!(progress(&mut cluster).starts_with("CA rotation, step 1 of 3: "));
     assert!(plan(cluster.world(0)).unwrap_err().contains("already in progress"));
@@ -39,6 +39,16 @@ fn the_plan_says_when_clients_keep_the_providers_certificates() {
     assert!(open.admits_provider && !open.replaces_shared && open.new_certificates.is_empty());
     let closed = plan(Cluster::own(1).world(0)).unwrap();
     assert!(!closed.admits_provider && closed.replaces_shared && closed.new_certificates.contains("k8s"));
+}
+
+#[test]
+fn a_rotation_can_be_planned_but_not_started_while_a_member_is_down() {
+    let mut cluster = Cluster::own(3);
+    assert_eq!(why_not_start(cluster.world(0)), None);
+    cluster.stop(2);
+    let why = why_not_start(cluster.world(0)).unwrap();
+    assert!(why.starts_with("etcd/2 is down") && why.contains("stolen, remove its unit first"), "{why}");
+    assert!(plan(cluster.world(0)).is_ok());
 }
 
 #[test]

@@ -20,6 +20,9 @@ impl Theft {
     /// Copies the member CA and the client CA, and runs `rotate-ca` on the leader. Returns whether a rotation starts.
     pub fn steal_and_rotate(&mut self, leader: &World, application: &mut Databag) -> bool {
         let Ok(plan) = requested_rotation::plan(leader) else { return false };
+        if requested_rotation::why_not_start(leader).is_some() {
+            return false;
+        }
         let cas = leader.peers.access.authorities.as_ref().unwrap();
         for ca in [&cas.members, &cas.clients] {
             let forged = issuing::client(ca, "root", None).unwrap();
