@@ -32,6 +32,10 @@ pub(super) async fn run(call: Call<'_>, world: &World, given: &Parameters) -> Re
     }
     clients::record(world, &plan.access, call.tools).await?;
     call.tell_what_stands_now().await;
+    // A rotation ends in a later run than the one that creates its CAs, and no hook follows on a lone unit.
+    if world.peers.existing().next().is_none() && !world.has_clients() {
+        call.tell_what_stands_now().await;
+    }
     let next = "the rotation has started, and the old CAs stay trusted until it ends; see juju status";
     results.insert("next".to_owned(), next.to_owned());
     Ok(Report::of(results))

@@ -61,6 +61,9 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<Ac
         world.juju.peers.access = before;
         return Err(error).context("cannot write the access list to the application's databag");
     }
+    if !before.retired.is_empty() && !world.is_rotating() {
+        tracing::info!("The CA rotation has finished: no member trusts the old CAs");
+    }
     for id in ended {
         secrets::remove(&id, None, tools).await;
     }

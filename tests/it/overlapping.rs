@@ -77,7 +77,8 @@ fn await_health(model: &Model, units: usize) {
         model.check_all().wait_all_idle();
         let statuses = Vec::from_iter(model.units("etcd").iter().map(|unit| model.shown(unit)));
         let is_healthy = |status: &String| {
-            status.starts_with(&healthy) && !status.contains("(access:") && !status.contains("(backups:")
+            let unfinished = ["(access:", "(backups:", "(Changing the CA:"];
+            status.starts_with(&healthy) && !unfinished.iter().any(|warning| status.contains(warning))
         };
         healthy_checks =
             if statuses.len() == units && statuses.iter().all(is_healthy) { healthy_checks + 1 } else { 0 };

@@ -6,6 +6,7 @@
 mod access;
 mod backup_problem;
 mod backups;
+mod ca_change;
 mod certificates;
 mod data;
 mod download;
@@ -29,6 +30,7 @@ use std::fmt;
 pub use access::AccessTrouble;
 pub use backup_problem::BackupProblem;
 pub use backups::BackupTrouble;
+pub use ca_change::{CaProgress, CaStep, CaWait};
 pub use certificates::CertificateReason;
 pub use data::DataReason;
 pub use download::DownloadFault;
@@ -58,6 +60,13 @@ macro_rules! topics {
                 /// What the operator should know nevertheless.
                 warnings: Vec<Warning>,
             },
+            /// A change of CAs is under way.
+            CaChange {
+                /// Where the change stands.
+                progress: CaProgress,
+                /// What the operator should know besides.
+                warnings: Vec<Warning>,
+            },
             /// Two at once; the first is more serious, and needs the operator.
             Both(Box<Reason>, Box<Reason>),
             $(#[doc = concat!("See [`", stringify!($reasons), "`].")] $topic($reasons),)+
@@ -68,6 +77,7 @@ macro_rules! topics {
             pub fn kind(&self) -> StatusKind {
                 match self {
                     Reason::Healthy { .. } => StatusKind::Active,
+                    Reason::CaChange { progress, .. } => progress.wait.kind(),
                     Reason::Both(..) => StatusKind::Blocked,
                     $(Reason::$topic(reason) => reason.kind(),)+
                 }
@@ -77,6 +87,7 @@ macro_rules! topics {
             pub(crate) fn short(&self) -> Short {
                 match self {
                     Reason::Healthy { voters, .. } => Short::new(format!("Healthy with {}", KnownPeers(*voters))),
+                    Reason::CaChange { progress, .. } => progress.short(),
                     Reason::Both(first, _) => first.short(),
                     $(Reason::$topic(reason) => reason.short(),)+
                 }
@@ -86,6 +97,7 @@ macro_rules! topics {
             pub(crate) fn identity(&self) -> String {
                 match self {
                     Reason::Healthy { .. } => "Healthy".to_owned(),
+                    Reason::CaChange { progress, .. } => progress.identity(),
                     Reason::Both(first, _) => first.identity(),
                     $(Reason::$topic(reason) => reason.identity(),)+
                 }
@@ -94,7 +106,9 @@ macro_rules! topics {
             /// The parts of the message that are advice.
             pub fn advice(&self) -> Vec<&crate::remedy::Advice> {
                 match self {
-                    Reason::Healthy { warnings, .. } => warnings.iter().flat_map(Warning::advice).collect(),
+                    Reason::Healthy { warnings, .. } | Reason::CaChange { warnings, .. } => {
+                        warnings.iter().flat_map(Warning::advice).collect()
+                    }
                     Reason::Both(first, second) => [first.advice(), second.advice()].concat(),
                     $(Reason::$topic(reason) => reason.advice(),)+
                 }
@@ -104,14 +118,13 @@ macro_rules! topics {
         impl fmt::Display for Reason {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
-                    Reason::Healthy { voters, warnings } => {
-                        // Operators and scripts look for these words.
-                        write!(f, "Healthy with {}", KnownPeers(*voters))?;
-                        warnings.iter().try_for_each(|warning| write!(f, " ({warning})"))
-                    }
+                    // Operators and scripts look for these words.
+                    Reason::Healthy { voters, .. } => write!(f, "Healthy with {}", KnownPeers(*voters)),
+                    Reason::CaChange { progress, .. } => progress.fmt(f),
                     Reason::Both(first, second) => write!(f, "{first}; {second}"),
                     $(Reason::$topic(reason) => reason.fmt(f),)+
-                }
+                }?;
+                self.warnings().iter().try_for_each(|warning| write!(f, " ({warning})"))
             }
         }
 
@@ -133,6 +146,12 @@ topics! {
     Option(OptionReason),
     Version(VersionReason),
     Step(StepReason),
+}
+
+impl From<CaProgress> for Reason {
+    fn from(progress: CaProgress) -> Reason {
+        Reason::CaChange { progress, warnings: Vec::new() }
+    }
 }
 
 impl Reason {
@@ -161,7 +180,10 @@ impl Reason {
 
     /// The warnings in the message.
     pub(crate) fn warnings(&self) -> &[Warning] {
-        if let Reason::Healthy { warnings, .. } = self { warnings } else { &[] }
+        match self {
+            Reason::Healthy { warnings, .. } | Reason::CaChange { warnings, .. } => warnings,
+            _ => &[],
+        }
     }
 
     /// The single reasons that make up this one, the most serious first.

@@ -323,6 +323,11 @@ impl World {
         all.any(|endpoint| endpoint.takes_credentials() || endpoint == Endpoint::EtcdClient)
     }
 
+    /// Whether a rotation that `rotate-ca` has requested is in progress.
+    pub fn is_rotating(&self) -> bool {
+        !self.peers.access.retired.is_empty()
+    }
+
     /// Whether a relation on which this unit hands out credentials cannot be read.
     pub(crate) fn has_unread_credentials(&self) -> bool {
         self.unread.iter().filter_map(Unread::endpoint).any(Endpoint::takes_credentials)

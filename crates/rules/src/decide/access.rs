@@ -9,6 +9,7 @@ pub mod last_steps;
 pub mod listing;
 pub mod people;
 pub(crate) mod port_trust;
+pub(crate) mod progress;
 pub mod requested_rotation;
 pub(crate) mod requests;
 #[cfg(test)]

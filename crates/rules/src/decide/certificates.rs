@@ -11,6 +11,7 @@ pub mod internal_authority;
 pub mod notice;
 pub(crate) mod own_request;
 pub(crate) mod related_authority;
+pub(crate) mod server_ca_progress;
 
 use crate::decide::{Next, wording};
 use crate::reason::{CertificateReason, Reason};
@@ -59,8 +60,8 @@ pub(crate) fn trouble(w: &World) -> Option<Reason> {
             Some(CertificateReason::Unusable { authority: authority.to_owned(), why: why.to_string() }.into())
         }
         AuthorityReply::Usable(_) => rejected(w, authority).or_else(|| {
-            let blocker = ca_rotation::rotation_blocker(w)?;
-            not_renewed(w).or(Some(blocker))
+            let failure = ca_rotation::failure(w)?;
+            not_renewed(w).or(Some(failure))
         }),
         AuthorityReply::Nothing | AuthorityReply::Incomplete(_) => rejected(w, authority),
     }
@@ -86,7 +87,8 @@ pub(crate) fn expired(w: &World) -> Option<Reason> {
     let has_expired = certificates.days_left(w.now_s, |_| true).is_some_and(|days| days < 0);
     let what = if has_expired { "have expired" } else { "are not valid yet" };
     let awaited = || format!("waiting for new ones from {}", w.authority.signer());
-    let why = trouble(w).map_or_else(awaited, |trouble| trouble.to_string());
+    let cause = trouble(w).or_else(|| ca_rotation::awaited(w).map(Reason::from));
+    let why = cause.map_or_else(awaited, |cause| cause.to_string());
     Some(CertificateReason::Expired { what, why }.into())
 }
 

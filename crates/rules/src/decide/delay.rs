@@ -3,6 +3,11 @@
 
 use crate::world::World;
 
+/// A hook waits for this many seconds itself; anything longer is left to a later one.
+pub(crate) const WAITED_S: u64 = 12;
+/// What clients load before the members drop an old CA, for the status.
+pub(crate) const NEW_CERTIFICATES: &str = "their new certificates";
+
 /// A delay, given by the time at which it began (Unix time, in seconds).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Delay {

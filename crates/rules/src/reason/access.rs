@@ -18,8 +18,8 @@ reasons! {
         Active: "related applications have until {until} to load their new certificates",
         short: "related applications have until {until} to reload"
             | "related applications must load new certificates",
-        meaning: "A change to [client access](../how-to/control-access.md) is waiting for `ca_change_delay` \
-            to pass.",
+        meaning: "An application has a new certificate or common name. Its earlier certificate stays valid for \
+            `ca_change_delay`.",
         remedy: "Before that time, restart any clients that read their certificate files only at startup.";
     UsersUnread { why: String }
         Active: "etcd's users cannot be read: {why}",

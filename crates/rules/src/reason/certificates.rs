@@ -108,25 +108,4 @@ reasons! {
             replaced.",
         remedy: "Follow the status. See [what to do about a revoked \
             certificate](../how-to/certificates.md#when-the-provider-revokes-a-certificate).";
-    AwaitsTrust { name: String = "etcd/1" }
-        Waiting: "Changing the CA: waiting until {name} trusts the new CA",
-        meaning: "A CA rotation is in its first phase. There are three phases: all members trust the new CA, \
-            all members use it, and the old CA is removed.",
-        remedy: "No action is needed, unless the named unit is down. In that case, start it or remove it.";
-    AwaitsUse { name: String = "etcd/1" }
-        Waiting: "Changing the CA: waiting until {name} uses the new CA",
-        meaning: "A CA rotation is in its second phase. All members trust the new CA, but the named member \
-            has not switched to its new certificate yet.",
-        remedy: "No action is needed, unless the named unit is down. In that case, start it or remove it.";
-    ClientsLoading { until: String = "2026-03-14 09:30:00 UTC", what: String = "the new CA" }
-        Waiting: "Changing the CA: clients have until {until} to load {what}; the rotation will continue at \
-            the next check after that",
-        short: "Changing the CA: clients have until {until} to load {what}"
-            | "Changing the CA: clients have until {until} to load new files",
-        meaning: "A CA rotation waits twice, each time for the duration set in `ca_change_delay`: first so \
-            that related applications can load `the new CA`, then so that they can load `their new \
-            certificates`. etcd serves as usual.",
-        remedy: "Restart any clients that read their certificate files only at startup, such as [Kubernetes \
-            API servers](../how-to/kubernetes.md#when-to-restart-api-servers). To give them more or less \
-            time, change `ca_change_delay`.";
 }

@@ -42,6 +42,7 @@ fn page() -> String {
         membership = lines(MembershipReason::rows(example)),
         pauses = lines(PauseReason::rows(example)),
         certificates = lines(CertificateReason::rows(example)),
+        ca_changes = framed(&format!("{}step … of 3: ", ca_change::OPENING), CaWait::rows(example), ""),
         options = lines(OptionReason::rows(example)),
         versions = lines(VersionReason::rows(example)),
         obstacles = framed("channel 3.6/stable: ", Obstacle::rows(example), ""),

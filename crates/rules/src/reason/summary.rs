@@ -36,6 +36,12 @@ impl Short {
         self
     }
 
+    /// Adds a phrase to use if it fits.
+    pub(super) fn preceded_by(mut self, cause: String) -> Short {
+        self.causes.insert(0, cause);
+        self
+    }
+
     /// Sets the next step.
     pub(crate) fn then(mut self, next_step: impl Into<String>) -> Short {
         self.next_step = Some(next_step.into());
@@ -86,8 +92,11 @@ impl Frame {
 
     /// The problem's full message if that fits, and otherwise the best of its short forms that does.
     fn fit(&self, message: String, short: &Short) -> Option<String> {
-        let mut lines = [message].into_iter().chain(short.candidates()).map(|text| self.around(&text));
-        lines.find(|line| line.len() <= Status::SUMMARY_BYTES)
+        self.first_fitting([message].into_iter().chain(short.candidates()))
+    }
+
+    fn first_fitting(&self, phrases: impl IntoIterator<Item = String>) -> Option<String> {
+        phrases.into_iter().map(|text| self.around(&text)).find(|line| line.len() <= Status::SUMMARY_BYTES)
     }
 }
 
@@ -102,6 +111,8 @@ pub(super) fn of(reason: &Reason) -> Option<String> {
         Reason::Healthy { warnings, .. } => {
             warnings.first().and_then(|warning| frame.fit(warning.to_string(), &warning.short()))
         }
+        // The step and the deadline matter more than a pointer to `health`.
+        Reason::CaChange { progress, .. } => frame.first_fitting(progress.short().causes),
         first => frame.fit(first.to_string(), &first.short()),
     };
     Some(fitting.unwrap_or_else(|| frame.around(LAST_RESORT)))
@@ -110,6 +121,7 @@ pub(super) fn of(reason: &Reason) -> Option<String> {
 fn problem_count(reason: &Reason) -> usize {
     match reason {
         Reason::Healthy { warnings, .. } => warnings.len(),
+        Reason::CaChange { warnings, .. } => 1 + warnings.len(),
         Reason::Both(first, second) => problem_count(first) + problem_count(second),
         _ => 1,
     }

@@ -4,7 +4,7 @@
 use etcd_charm_ports::etcd::Minor;
 
 use super::table::reasons;
-use super::{AccessTrouble, BackupTrouble, Short};
+use super::{AccessTrouble, BackupTrouble, CaProgress, Short};
 use crate::world::Unread;
 
 reasons! {
@@ -130,12 +130,13 @@ reasons! {
         remedy: "[Distribute new client \
             credentials](../how-to/certificates.md#when-the-provider-renews-its-ca). To end the grace \
             period early, set `ca_change_delay=0`.";
-    CaRotation { progress: String = "step 1 of 3: waiting for etcd/1 to trust the new CAs" }
-        Active: "CA rotation, {progress}",
-        short: "a CA rotation is in progress",
-        meaning: "The `rotate-ca` action has started a rotation. The old CAs may give access until this warning \
-            is gone.",
-        remedy: "No action is needed, unless the named member is down. In that case, start it or remove its unit.";
+    CaChange { progress: CaProgress = "Changing the CA: step 2 of 3: clients have until … to load their new certificates" }
+        Active: "{progress}",
+        short_from: progress.wait.short(),
+        flags: Planned,
+        meaning: "The charm is replacing the CA of related applications' certificates, after a refresh from the Python \
+            charm or because that CA is due. The warning also follows a switch to `client_authority=relation`.",
+        remedy: "Before that time, restart any clients that read their certificate files only at startup.";
     CaChanges { changes: String = "the server CA will be rotated on 2033-08-27" }
         Active: "{changes}: plan to restart clients and to generate new credentials for them",
         short: "{changes}" | "a CA will be rotated soon",

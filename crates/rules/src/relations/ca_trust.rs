@@ -10,6 +10,9 @@ const TRUSTED: &str = "trusted-ca";
 const NEEDED: &str = "needed-ca";
 const PACKED: &str = "packed-until";
 const TOLD: &str = "clients-told";
+/// The key of the unit's source of server certificates: `internal`, `none`, or the tag of the provider's relation. During
+/// a switch, it names the earlier source.
+pub const SOURCE: &str = "server-ca-source";
 
 /// What one unit publishes about trust. Missing until it has certificates, and for units of an earlier charm.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

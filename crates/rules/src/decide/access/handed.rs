@@ -183,15 +183,24 @@ pub(super) fn proxy_delays_switch(w: &World, access: &AccessList, goal: &Anchor)
     endpoints.any(|endpoint| endpoint == Endpoint::Proxy) && still_in_use(w, access).0.iter().any(is_earlier)
 }
 
-/// When the first of the running delays ends in which clients may load new pairs (Unix time, in seconds). The leader
-/// also counts those of earlier grants.
-pub(super) fn until_s(w: &World, access: &AccessList) -> Option<u64> {
-    let earlier = access.grants.values().filter(|_| w.leads()).filter_map(|it| Delay::recorded(w, it.told_s));
-    let own = still_in_use(w, access).1.filter(|_| w.host.tls.port_trust.files_are_used());
-    earlier.chain(own).map(|delay| delay.ends_s(w)).min()
+/// The delay in which clients may load pairs from another CA, while it runs.
+pub(super) fn running_delay(w: &World, access: &AccessList) -> Option<Delay> {
+    still_in_use(w, access).1.filter(|_| w.host.tls.port_trust.files_are_used())
 }
 
-/// Tells the operator until when related applications have to load their new pairs, while a delay is running.
+/// When the leader ends the first earlier grant (Unix time, in seconds).
+fn earlier_grants_until_s(w: &World, access: &AccessList) -> Option<u64> {
+    let delays = access.grants.values().filter(|_| w.leads()).filter_map(|it| Delay::recorded(w, it.told_s));
+    delays.map(|delay| delay.ends_s(w)).min()
+}
+
+/// When the first of the running delays ends in which clients may load new pairs (Unix time, in seconds).
+pub(super) fn until_s(w: &World, access: &AccessList) -> Option<u64> {
+    let own_s = running_delay(w, access).map(|delay| delay.ends_s(w));
+    own_s.into_iter().chain(earlier_grants_until_s(w, access)).min()
+}
+
+/// Tells the operator until when the holders of earlier grants have to load their new pairs.
 pub(super) fn first_trouble(w: &World, access: &AccessList) -> Option<AccessTrouble> {
-    Some(AccessTrouble::Delayed { until: times::deadline(until_s(w, access)?) })
+    Some(AccessTrouble::Delayed { until: times::deadline(earlier_grants_until_s(w, access)?) })
 }

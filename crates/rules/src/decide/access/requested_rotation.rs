@@ -7,15 +7,15 @@ use std::collections::BTreeSet;
 
 use etcd_charm_ports::tls::Bundle;
 
-use super::{grants, handed, listing, trust};
+use super::{grants, listing, progress};
+use crate::decide::ca_change::waiting;
 use crate::decide::certificates::ca_rotation;
-use crate::decide::rotation::{who_does_not, who_does_not_trust};
-use crate::reason::Warning;
+use crate::reason::{CaProgress, CaStep, CaWait};
 use crate::relations::access::{AccessList, Holder};
-use crate::relations::port_trust::{Anchor, Trust};
+use crate::relations::port_trust::Anchor;
 use crate::relations::retired::{Retired, key_digest};
+use crate::world::World;
 use crate::world::naming::unit_or_name;
-use crate::world::{Peer, World};
 
 /// A rotation that can start now, and whom it affects.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ pub fn plan(w: &World) -> Result<Plan, String> {
 /// Why a rotation must not start now, although it can be planned: it would wait for a member that is down, and hand the
 /// new keys to that member's machine when it returns.
 pub fn why_not_start(w: &World) -> Option<String> {
-    if !w.peers.access.retired.is_empty() {
+    if w.is_rotating() {
         return None;
     }
     let down = w.last_known().iter().filter(|member| !w.is_healthy(member.id) && !w.is_lagging(member.id));
@@ -111,52 +111,15 @@ fn everything_in_use(w: &World) -> Retired {
     }
 }
 
-/// What a requested rotation is waiting for.
-#[derive(Debug, derive_more::Display)]
-enum Awaited {
-    #[display("step 1 of 3: waiting for the leader to create new CAs")]
-    NewCas,
-    #[display("step 1 of 3: waiting for {_0} to trust the new CAs")]
-    Trust(String),
-    #[display("step 2 of 3: waiting for clients to load new certificates")]
-    Clients,
-    #[display("step 2 of 3: waiting for {_0} to stop using the old CAs")]
-    Use(String),
-    #[display("step 3 of 3: waiting for {_0} to drop the old CAs")]
-    Restart(String),
-    #[display("step 3 of 3: waiting for members to drop the old server CA")]
-    ServerCa,
-    #[display("step 3 of 3: waiting for the leader's next update-status")]
-    Confirmation,
-}
-
-/// `None` once no member trusts a retired CA.
-fn awaited(w: &World, access: &AccessList) -> Option<Awaited> {
+/// What the rotation waits for; `None` once no member trusts a retired CA.
+fn awaited(w: &World, access: &AccessList) -> Option<CaProgress> {
     let retired = &access.retired;
-    let goal = access.authorities.as_ref().map(|current| current.anchor());
-    let Some(goal) = goal.filter(|goal| !retired.includes(goal)) else { return Some(Awaited::NewCas) };
-    if !trust::trusted_by_own_server(w).contains(&goal) {
-        return Some(Awaited::Trust(w.unit.to_string()));
-    }
-    if let Some(name) = who_does_not_trust(w, &Trust::from([goal])) {
-        return Some(Awaited::Trust(name));
-    }
-    let has_retired = |trust: &Trust| trust.iter().any(|anchor| retired.includes(anchor));
-    if has_retired(&handed::still_in_use(w, access).0) {
-        return Some(Awaited::Clients);
-    }
-    if let Some(name) = who_does_not(w, |peer| !has_retired(&peer.port_trust.needed)) {
-        return Some(Awaited::Use(name));
-    }
-    if has_retired(&w.host.tls.port_trust.record.trust) || w.host.server.restart_due.is_some() {
-        return Some(Awaited::Restart(w.unit.to_string()));
-    }
-    let has_dropped = |peer: &Peer| !has_retired(&peer.port_trust.trusted) && !peer.port_trust.is_restart_due;
-    if let Some(name) = who_does_not(w, has_dropped) {
-        return Some(Awaited::Restart(name));
+    if let Some(progress) = progress::of_replacement(w, access, |anchor| retired.includes(anchor)) {
+        return Some(progress);
     }
     let internal_ca = Bundle::parse(retired.internal_ca.as_ref()?).ok()?;
-    (!ca_rotation::is_dropped(w, &internal_ca)).then_some(Awaited::ServerCa)
+    let wait = CaWait::Drop { name: "every member".to_owned() };
+    (!ca_rotation::is_dropped(w, &internal_ca)).then(|| waiting(w, CaStep::Drop, wait))
 }
 
 /// Removes a completed request from the leader's access list, together with the named clients that it has locked out.
@@ -173,15 +136,14 @@ pub(super) fn finish(w: &World, access: &mut AccessList) {
     });
 }
 
-/// The progress, for the status.
-pub(crate) fn note(w: &World) -> Option<Warning> {
-    if w.peers.access.retired.is_empty() {
+/// The progress, for as long as the request is in the access list.
+pub(crate) fn progress(w: &World) -> Option<CaProgress> {
+    if !w.is_rotating() {
         return None;
     }
     let access = grants::current(w);
     if access.retired.is_empty() {
         return None;
     }
-    let progress = awaited(w, &access).unwrap_or(Awaited::Confirmation).to_string();
-    Some(Warning::CaRotation { progress })
+    Some(awaited(w, &access).unwrap_or_else(|| waiting(w, CaStep::Drop, CaWait::Leader)))
 }

@@ -1,5 +1,6 @@
 //! Single stories on the cluster of `rig::access`, whose oracle judges every step of them.
 
+mod ca_change;
 mod ca_schedule;
 mod clients;
 mod clock;

@@ -9,8 +9,9 @@ use etcd_charm_ports::tls::{self, Bundle, PemError};
 use super::client_time::{Load, Round};
 use super::{deadlines, notice};
 use crate::decide::Next;
+use crate::decide::ca_change::waiting;
 use crate::decide::rotation::{self, may_have_certificates, trusts, who_does_not, who_needs_more};
-use crate::reason::{CertificateReason, Reason, StepReason};
+use crate::reason::{CaProgress, CaStep, CaWait, Reason, StepReason};
 use crate::relations::ca_trust::{ClientsTold, UnitTrust};
 use crate::relations::port_trust::Anchor;
 use crate::step::{Step, StepKind};
@@ -34,16 +35,26 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     }
 }
 
-/// Whom a change of the authority is waiting for, or what has failed here: other units wait for that.
-pub(crate) fn rotation_blocker(w: &World) -> Option<Reason> {
-    match movement(w)? {
-        Next::Do(step) => {
-            let why = w.attempts.failed(step.kind())?;
-            Some(StepReason::GivenUp { step: step.to_string(), why: why.to_owned() }.into())
-        }
-        Next::Wait(_) => None,
-        Next::Done(reason) => Some(reason),
-    }
+/// The step of a change that has failed here. Other units wait for it.
+pub(super) fn failure(w: &World) -> Option<Reason> {
+    let Next::Do(step) = movement(w)? else { return None };
+    let why = w.attempts.failed(step.kind())?;
+    Some(StepReason::GivenUp { step: step.to_string(), why: why.to_owned() }.into())
+}
+
+/// Whom this unit's next step of a change is waiting for.
+pub(super) fn awaited(w: &World) -> Option<CaProgress> {
+    let reason = match movement(w)? {
+        Next::Do(_) => return None,
+        Next::Wait(waiting) => waiting.reason(),
+        Next::Done(reason) => reason,
+    };
+    let Reason::CaChange { progress, .. } = reason else { return None };
+    Some(progress)
+}
+
+fn awaits_trust(w: &World, name: String) -> Option<Next> {
+    Some(Next::done(waiting(w, CaStep::Trust, CaWait::Trust { name })))
 }
 
 /// What this unit publishes. A server that has not been restarted yet trusts what it did before.
@@ -140,6 +151,11 @@ fn remaining(w: &World, offer: &Offer<'_>) -> Bundle {
     if is_gradual { needed(w) } else { offer.authorities.clone().sorted() }
 }
 
+/// The CAs that this unit will trust once any change is over; `None` without a usable answer.
+pub(super) fn final_cas(w: &World) -> Option<Bundle> {
+    Some(remaining(w, &offered(w)?))
+}
+
 /// Rule 2 for a new unit: it joins once the members that serve trust its CA. A member that they already count does not
 /// wait, since none of them restarts while it is down.
 pub(crate) fn before_joining(w: &World) -> Option<Next> {
@@ -152,7 +168,7 @@ pub(crate) fn before_joining(w: &World) -> Option<Next> {
     let (unit, _) = staying.find(|(_, peer)| {
         deadlines::serves(w, peer) && peer.trust.trusted.is_some() && !trusts(peer, issuers)
     })?;
-    Some(Next::done(CertificateReason::AwaitsTrust { name: unit.to_string() }))
+    awaits_trust(w, unit.to_string())
 }
 
 /// The `old` files with each of the `new` pairs that has the same CA as its predecessor.
@@ -186,7 +202,7 @@ fn replace_useless(w: &World, Offer { new, authorities }: &Offer<'_>, all: &Bund
     let has_patience = w.now_s < w.host.tls.certificates.as_ref()?.not_after_s + turn_s;
     if let Some((unit, _)) = earlier(w).find(|(_, peer)| serves && has_patience && !trusts(peer, authorities))
     {
-        return Some(Next::done(CertificateReason::AwaitsTrust { name: unit.to_string() }));
+        return awaits_trust(w, unit.to_string());
     }
     let new = new.with_server(if serves { old.server() } else { new.server() });
     if w.host.server.service.is_stopped() { write(&new, all) } else { Some(Next::Do(Step::StopService)) }
@@ -212,7 +228,7 @@ fn take(
         return None;
     }
     if let Some(name) = deadlines::who_is_awaited(w, authorities) {
-        return Some(Next::done(CertificateReason::AwaitsTrust { name }));
+        return awaits_trust(w, name);
     }
     let round = Round { load: Load::Authority, authorities, certificates };
     round.holds(w).or_else(|| write(&new, &certificates.trusted))
@@ -221,7 +237,7 @@ fn take(
 /// Rule 3.
 fn drop_the_rest(w: &World, round: &Round<'_>, needed: &Bundle) -> Option<Next> {
     if let Some(name) = who_needs_more(w, round.authorities) {
-        return Some(Next::done(CertificateReason::AwaitsUse { name }));
+        return Some(Next::done(waiting(w, CaStep::Switch, CaWait::Use { name })));
     }
     round.holds(w).or_else(|| trust(w, needed))
 }

@@ -4,27 +4,23 @@
 //! A client reads any one unit, so its time begins when the last one has told it. Each unit records when it saw
 //! that, and compares it only with its own clock.
 
-use etcd_charm_ports::times;
 use etcd_charm_ports::tls::{self, Bundle, Certificate};
 
-use crate::decide::delay::Delay;
+use crate::decide::ca_change::waiting_for_clients;
+use crate::decide::delay::{Delay, NEW_CERTIFICATES, WAITED_S};
 use crate::decide::{Next, Waiting};
-use crate::reason::{CertificateReason, Reason};
+use crate::reason::{CaStep, Reason};
 use crate::relations::ca_trust::ClientsTold;
 use crate::relations::port_trust::{Anchor, generation};
 use crate::world::{InstalledCertificates, Related, World};
 
-/// A hook waits for this many seconds itself; anything longer is left to a later one.
-const WAITED_S: u64 = 12;
 /// Members switch this long before their certificates expire, in seconds: two regular checks.
 pub(super) const BEFORE_EXPIRY_S: u64 = 600;
 
 /// What clients have to load.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Load {
-    #[display("the new CA")]
     Authority,
-    #[display("their new certificates")]
     Certificate,
 }
 
@@ -47,7 +43,7 @@ impl Round<'_> {
         if is_told && w.now_s >= until_s {
             return None;
         }
-        let reason = self.reason(until_s.max(w.now_s));
+        let reason = self.reason(w, until_s.max(w.now_s));
         let is_soon = is_told && until_s - w.now_s <= WAITED_S;
         Some(if is_soon { Next::Wait(Waiting::Clients(reason)) } else { Next::Done(reason) })
     }
@@ -128,8 +124,13 @@ impl Round<'_> {
             .fold(load.to_owned(), |name, one| format!("{name}-{:.16}", one.fingerprint))
     }
 
-    fn reason(&self, until_s: u64) -> Reason {
-        let until = times::deadline(until_s);
-        CertificateReason::ClientsLoading { until, what: self.load.to_string() }.into()
+    /// `rotate-ca` has one window for both the new CA and the new certificates, which is its step 2.
+    fn reason(&self, w: &World, until_s: u64) -> Reason {
+        let (step, what) = match self.load {
+            Load::Authority if w.is_rotating() => (CaStep::Switch, "the new CA"),
+            Load::Authority => (CaStep::Trust, "the new CA"),
+            Load::Certificate => (CaStep::Switch, NEW_CERTIFICATES),
+        };
+        waiting_for_clients(w, step, what, until_s).into()
     }
 }

@@ -8,6 +8,7 @@ use etcd_charm_ports::times;
 use etcd_charm_ports::tls::{self, Certificate};
 
 use super::ca_rotation::{has_same_ca, pending};
+use super::server_ca_progress::is_switching;
 use crate::reason::Warning;
 use crate::relations::Changes;
 use crate::relations::access::Holder;
@@ -32,7 +33,8 @@ pub fn record_packed(w: &World, pair: &Pair) -> Changes {
 /// Whether a quiet renewal of the CA would get a notice.
 pub(super) fn is_owed(w: &World) -> bool {
     let is_waived = w.options.as_ref().is_ok_and(|options| options.ca_change_delay_s == 0);
-    if is_waived || w.authority.is_internal() || !matches!(w.authority.signed, CsrReplies::Said(_)) {
+    let signs_requests = !w.authority.is_internal() && matches!(w.authority.signed, CsrReplies::Said(_));
+    if is_waived || !signs_requests || is_switching(w) {
         return false;
     }
     let people = w.peers.access.grants.values().filter(|grant| grant.holder == Holder::Person);

@@ -106,6 +106,8 @@ fn with_remedy(w: &World, reason: &Reason) -> Advice {
             "{reason} Relate a provider (juju integrate {application}:certificates PROVIDER), or use the charm's \
              own CA (juju config {application} certificate_authority=internal)"
         )),
+        // The warnings are listed separately.
+        Reason::CaChange { progress, .. } => progress.to_string().into(),
         Reason::Start(StartReason::Starting { .. } | StartReason::NotStarted) => {
             advise!("{}; if this lasts, {}", reason.clone(), advice::see_log(w))
         }

@@ -15,7 +15,7 @@ use etcd_charm_ports::tls;
 use super::{collector, monitoring, nagios_checks};
 use crate::decide::access::{handed, port_trust, requests};
 use crate::decide::backups;
-use crate::decide::certificates::{ca_rotation, created_pairs, related_authority};
+use crate::decide::certificates::{ca_rotation, created_pairs, related_authority, server_ca_progress};
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring, revision};
 use crate::decide::members::{healing, leaving};
@@ -104,6 +104,7 @@ fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, Changes)> {
         .chain([request])
         .chain(slow_restart(w))
         .chain(trust)
+        .chain(server_ca_progress::record(w))
         .chain(port_trust::to_publish(w).map(|own| own.write()))
         .collect();
     Some((w.peers.relation.clone()?, changes(&w.peers.own, &own)))

@@ -14,7 +14,7 @@ use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
 use crate::decide::wording::{
     list_of_sick, mute_without_quorum, paused_quorum, sick_members, trouble, voters, wrong_options,
 };
-use crate::decide::{Next, Waiting, advice, certificates, symptoms};
+use crate::decide::{Next, Waiting, access, advice, ca_change, certificates, symptoms};
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason};
 use crate::remedy::Remedy;
 use crate::world::naming::{called, name_and_address};
@@ -41,6 +41,9 @@ pub(crate) fn next(w: &World) -> Next {
     if matches!(reason, Reason::Health(HealthReason::Restarting { .. })) {
         return Next::Wait(Waiting::PlannedStop(reason));
     }
+    if matches!(reason, Reason::CaChange { .. }) && access::progress::is_delay_nearly_over(w) {
+        return Next::Wait(Waiting::Clients(reason));
+    }
     // Everything that does not need snapd is done.
     if matches!(w.host.software.tracked_channel, TrackedChannel::Busy(_)) {
         return Next::Wait(Waiting::Snapd(reason));
@@ -62,7 +65,23 @@ fn departure(w: &World, leaver: &Member) -> Reason {
     }
 }
 
+/// A change of CAs can last for weeks, so it hides no blocked status, and keeps the unit's warnings.
 fn of(w: &World) -> Reason {
+    let reason = apart_from_ca_change(w);
+    // Without a quorum, the step of a change is unknown.
+    let Some(progress) = w.members().and_then(|_| ca_change::progress(w)) else { return reason };
+    match reason {
+        Reason::Healthy { warnings, .. } => Reason::CaChange { progress, warnings },
+        blocked if blocked.kind() == StatusKind::Blocked => Reason::from(progress).after(Some(blocked)),
+        // An option may wait for as long as the change does, and must not hide the clients' deadline.
+        waiting if why_option_waits(w).as_ref() == Some(&waiting) => {
+            Reason::CaChange { progress, warnings: warnings::all(w) }
+        }
+        passing => passing,
+    }
+}
+
+fn apart_from_ca_change(w: &World) -> Reason {
     if let Some(deleted) = deleted::status(w) {
         return deleted.after(sick_members(w));
     }

@@ -41,7 +41,7 @@ const CHECKS: &[Check] = &[
     Check::Full(notices::store_removed),
     Check::Full(backups::encryption::note),
     Check::Full(access::note),
-    Check::Full(access::requested_rotation::note),
+    Check::Full(access::progress::note),
     Check::MachineSign {
         sign: |host, _, now_s| certificates_need_a_look(host, now_s),
         warning: |w| certificates::notice::note(w).or_else(|| ending(&w.host, w.now_s)),

@@ -89,6 +89,15 @@ fn a_short_form_keeps_the_opening_word_and_names_no_destructive_command() {
 }
 
 #[test]
+fn every_wait_of_a_ca_rotation_fits_the_table_with_its_step() {
+    let frame = frame("Changing the CA: CA rotation, step 2 of 3: ");
+    for Row { message, short, .. } in CaWait::rows(long) {
+        let phrases = short.map_or_else(|| vec![message.clone()], |short| short.causes);
+        assert!(frame.first_fitting(phrases).is_some(), "{message}");
+    }
+}
+
+#[test]
 fn every_backup_problem_fits_the_table() {
     let frame = frame("Healthy with 3 known peers (backups: ");
     for problem in BackupProblem::iter() {

@@ -1,10 +1,11 @@
 //! What the operator sees of `rotate-ca`, and what becomes of named clients.
 
-use crate::decide::access::requested_rotation::{note, plan, why_not_start};
+use crate::decide::access::requested_rotation::{plan, why_not_start};
+use crate::decide::ca_change;
 use crate::decide::rig::access::Cluster;
 
 fn progress(cluster: &mut Cluster) -> String {
-    note(cluster.world(0)).map(|warning| warning.to_string()).unwrap_or_default()
+    ca_change::progress(cluster.world(0)).map(|progress| progress.to_string()).unwrap_or_default()
 }
 
 #[test]
@@ -15,13 +16,13 @@ fn only_a_named_client_with_new_credentials_outlasts_the_rotation() {
     cluster.rotate_ca();
     cluster.stop(2);
     cluster.wait(0);
-    assert!(progress(&mut cluster).starts_with("CA rotation, step 1 of 3: "));
+    assert!(progress(&mut cluster).starts_with("Changing the CA: CA rotation, step 1 of 3: "));
     assert!(plan(cluster.world(0)).unwrap_err().contains("already in progress"));
     cluster.is_stuck = false;
     cluster.wait(0);
     assert_eq!(
         progress(&mut cluster),
-        "CA rotation, step 2 of 3: waiting for clients to load new certificates"
+        "Changing the CA: CA rotation, step 2 of 3: clients have until 2033-05-18 03:53:20 UTC to load their new certificates"
     );
     cluster.pack("alice");
     cluster.wait(600);

@@ -34,8 +34,8 @@ fn a_member_that_publishes_nothing_stops_the_change() {
     }
     assert_eq!(next(&w), None);
     assert_eq!(
-        rotation_blocker(&w).unwrap().status().to_string(),
-        "waiting Changing the CA: waiting until etcd/2 trusts the new CA"
+        awaited(&w).unwrap().to_string(),
+        "Changing the CA: step 1 of 3: waiting until etcd/2 trusts the new CA"
     );
     w.peers.units.remove(&etcd2);
     assert_eq!(next(&w), None, "its member is still there");
@@ -49,7 +49,7 @@ fn a_unit_that_cannot_write_its_files_says_so() {
     assert!(matches!(next(&w), Some(Next::Do(Step::WriteTrusted { .. }))));
     w.attempts.failed.insert(StepKind::WriteTrusted, "no space left on device".into());
     let told = "waiting Writing the trusted certificate authorities: no space left on device";
-    assert_eq!((next(&w), rotation_blocker(&w).unwrap().status().to_string()), (None, told.to_owned()));
+    assert_eq!((next(&w), failure(&w).unwrap().status().to_string()), (None, told.to_owned()));
 }
 
 #[test]
@@ -90,16 +90,12 @@ fn members_stop_one_after_the_other_if_only_the_clients_certificate_has_expired(
     install(&mut w, &old, &before);
     w.authority.answer = AuthorityReply::Usable(new.clone());
     assert_eq!(next(&w), None);
-    let told = "waiting Changing the CA: waiting until etcd/0 trusts the new CA";
-    assert_eq!(rotation_blocker(&w).unwrap().status().to_string(), told);
+    let told = "Changing the CA: step 1 of 3: waiting until etcd/0 trusts the new CA";
+    assert_eq!(awaited(&w).unwrap().to_string(), told);
     let etcd0: UnitName = "etcd/0".parse().unwrap();
     let silent = Peer { unread: Some("permission denied".into()), ..Peer::default() };
     let mut first = w.peers.units.insert(etcd0.clone(), silent).unwrap();
-    assert_eq!(
-        rotation_blocker(&w).unwrap().status().to_string(),
-        told,
-        "it may be the one that has stopped"
-    );
+    assert_eq!(awaited(&w).unwrap().to_string(), told, "it may be the one that has stopped");
     first.trust.trusted = Some(before.union(&after));
     w.peers.units.insert(etcd0, first);
     assert_eq!(next(&w), Some(Next::Do(Step::StopService)));
@@ -187,8 +183,8 @@ fn the_old_ca_stays_trusted_while_a_units_databag_cannot_be_read() {
     w.peers.expected.as_mut().unwrap().insert(etcd3.clone());
     w.peers.units.insert(etcd3, Peer { unread: Some("permission denied".into()), ..Peer::default() });
     assert_eq!(next(&w), None);
-    let waits = "waiting Changing the CA: waiting until etcd/3 uses the new CA";
-    assert_eq!(rotation_blocker(&w).unwrap().status().to_string(), waits);
+    let waits = "Changing the CA: step 2 of 3: waiting until etcd/3 uses the new CA";
+    assert_eq!(awaited(&w).unwrap().to_string(), waits);
 }
 
 #[test]

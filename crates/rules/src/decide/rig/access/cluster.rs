@@ -17,6 +17,7 @@ use crate::decide::reports::publication::publication;
 use crate::decide::rig::worlds::{converge_files, settled, status, three};
 use crate::decide::{Next, next};
 use crate::options::Options;
+use crate::reason::Reason;
 use crate::relations::access::AccessList;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::{Pair, Request};
@@ -192,6 +193,10 @@ impl Cluster {
             match next(self.look(at)) {
                 Next::Do(step) if self.units[at].world.attempts.failed(step.kind()).is_none() => {
                     self.perform(at, step);
+                }
+                Next::Done(Reason::Healthy { .. }) if is_kept => {
+                    self.publish(at);
+                    self.judge_active(at);
                 }
                 _ if is_kept => self.publish(at),
                 _ => self.kill(at),

@@ -5,6 +5,7 @@
 //! - whoever is confined is never wider, until the operator says so;
 //! - a client that follows any one unit within `ca_change_delay` is never refused, and knows every server;
 //! - no consumer gets the keys of Kubernetes or of another consumer;
+//! - no unit is active during a requested rotation;
 //! - a requested rotation ends, and from then on no port trusts an old CA;
 //! - the operator's users never change;
 //! - in the end each client has exactly its rights, and no watch from wider ones is open.
@@ -125,6 +126,12 @@ impl Cluster {
         });
         let holds = !is_open || self.theft.is_rotating(&self.application);
         self.demand(holds, || "a stolen CA works after its rotation".to_owned());
+    }
+
+    /// A unit has just reported that it is active; its world has the access list as the hook has left it.
+    pub fn judge_active(&mut self, at: usize) {
+        let is_unfinished = self.units[at].world.is_rotating();
+        self.demand(!is_unfinished, || format!("etcd/{at} is active during a rotation"));
     }
 
     fn judge_members(&mut self) {

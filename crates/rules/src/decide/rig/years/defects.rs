@@ -72,6 +72,7 @@ mod slow {
                 Verdict::NoNotice => (Defect::ForgetsPeople, 1, &[Op::Pack(0)]),
                 Verdict::Unfinished => (Defect::KeepsOldCa, 2, &[]),
                 Verdict::Compromised => (Defect::ForgetsRotation, 1, &[Op::RotateCa]),
+                Verdict::ActiveTooSoon => (Defect::AlwaysGreen, 1, &[Op::RotateCa]),
                 Verdict::Unused => (Defect::AsksForClients, 1, &[]),
                 Verdict::Wasteful => (Defect::RestartsInEveryHook, 1, &[]),
             };

@@ -43,6 +43,8 @@ pub(super) enum Verdict {
     Unfinished,
     /// A requested rotation does not end, or a key from before the request still works afterwards.
     Compromised,
+    /// A unit is active while a requested rotation is unfinished.
+    ActiveTooSoon,
     /// The authority is asked for client certificates that no port accepts.
     Unused,
     /// There are more restarts or requests than the history explains.
@@ -163,8 +165,8 @@ impl Unit {
         self.status.as_ref().is_some_and(|status| status.to_string().contains(words))
     }
 
-    fn is_blocked(&self) -> bool {
-        self.status.as_ref().is_some_and(|status| status.kind() == StatusKind::Blocked)
+    fn is(&self, kind: StatusKind) -> bool {
+        self.status.as_ref().is_some_and(|status| status.kind() == kind)
     }
 }
 
@@ -322,6 +324,8 @@ impl Cluster {
     pub fn judge_rest(&self) -> Result<(), Broken> {
         for (number, unit) in self.awake() {
             self.demand(self.has_warned(number, unit), Verdict::Unwarned, number)?;
+            let is_rotating = self.ledger.theft.is_rotating(&self.application);
+            self.demand(!(is_rotating && unit.is(StatusKind::Active)), Verdict::ActiveTooSoon, number)?;
             if !self.is_long_after(self.upset_s()) {
                 continue;
             }
@@ -330,14 +334,14 @@ impl Cluster {
             self.demand(votes && serves && unit.server.is_some(), Verdict::NotJoined, number)?;
             let is_ca_ending =
                 self.authority.kind == Kind::EasyRsa && self.now_s > self.ledger.begin_s + 3640 * DAY_S;
-            self.demand(!unit.is_blocked() || is_ca_ending, Verdict::FalseAlarm, number)?;
+            self.demand(!unit.is(StatusKind::Blocked) || is_ca_ending, Verdict::FalseAlarm, number)?;
             let is_own = self.options["client_authority"] == "own";
             self.demand(!(is_own && asks_for_clients(&unit.to_authority)), Verdict::Unused, number)?;
             let is_over = self.is_long_after(self.authority.ca_born_s + self.authority.life.leaf_s);
             let trusted = unit.world.host.tls.certificates.as_ref().unwrap().trusted.certificates().len();
             let signing = if self.authority.kind == Kind::Alternating { 2 } else { 1 };
             self.demand(!is_over || trusted <= signing, Verdict::Unfinished, number)?;
-            self.demand(!self.ledger.theft.is_rotating(&self.application), Verdict::Compromised, number)?;
+            self.demand(!is_rotating, Verdict::Compromised, number)?;
         }
         Ok(())
     }
@@ -355,8 +359,10 @@ impl Cluster {
             service.split_whitespace().find_map(|word| word.strip_prefix("shared=")?.split_once(".."));
         let alerts = unit.end_s() <= Some(soon_s)
             || watched.is_some_and(|(_, end)| end.parse::<u64>().unwrap() <= soon_s);
-        let is_explained =
-            unit.is_blocked() || unit.says("expire") || unit.says("clients have until") || unit.says("pack");
+        let is_explained = unit.is(StatusKind::Blocked)
+            || unit.says("expire")
+            || unit.says("clients have until")
+            || unit.says("pack");
         alerts && is_explained
     }
 
