@@ -86,14 +86,20 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     hand_out(ARCHIVE, &packed)?;
     let holder = if given.name.is_empty() { Holder::Shared } else { Holder::Person };
     let end = ca_schedule::packed_until(world, &pair.certificate, holder);
-    Ok(Report::of(Results::from([
+    let mut results = Results::from([
         ("expires".to_owned(), end.map(|end| times::day(end.at_s)).unwrap_or_default()),
         ("expires-because".to_owned(), end.map(|end| end.cause.to_string()).unwrap_or_default()),
         ("path".to_owned(), ARCHIVE.to_owned()),
         ("sha256".to_owned(), hex(sha256(&packed))),
         ("endpoints".to_owned(), endpoints.join(",")),
         ("copy.cmd".to_owned(), format!("juju scp {}:etcd_credentials.tar.gz .", world.unit)),
-    ])))
+    ]);
+    if ca_schedule::packs_old_server_ca(world) {
+        let warning = "these credentials also trust the old server CA; issue them again after the CA rotation, once all \
+            units are active";
+        results.insert("warning".to_owned(), warning.to_owned());
+    }
+    Ok(Report::of(results))
 }
 
 /// The other units learn that somebody has it, so that a renewal of the server CA gets a notice.

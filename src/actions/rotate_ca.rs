@@ -1,6 +1,7 @@
 //! `rotate-ca`: previews or requests the replacement of every CA that the charm holds. Hooks do the work.
 
 use anyhow::{Result, anyhow, bail};
+use etcd_charm_ports::times;
 use etcd_charm_rules::decide::access::requested_rotation::{self, Plan};
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
@@ -60,10 +61,25 @@ fn effects(world: &World, plan: &Plan) -> Results {
     results.insert("restarts".to_owned(), format!("{} (one at a time, at least twice{outage})", list(units)));
     results.insert("get-new-certificates".to_owned(), list(&plan.new_certificates));
     results.insert("need-new-credentials".to_owned(), list(people));
+    results.insert("time-for-clients".to_owned(), time_for_clients(world, plan));
     if !plan.new_server_ca.is_empty() {
         results.insert("get-new-server-ca".to_owned(), list(&plan.new_server_ca));
     }
     results
+}
+
+fn time_for_clients(world: &World, plan: &Plan) -> String {
+    let delay = match plan.delay_s {
+        0 => "none (ca_change_delay=0)".to_owned(),
+        delay_s if world.has_clients() || world.has_named_clients() => {
+            format!("{} (ca_change_delay) from the start of step 2", times::exact_as_option(delay_s))
+        }
+        delay_s => format!(
+            "none, because ca_change_delay ({}) applies only with a related application or a named client",
+            times::exact_as_option(delay_s)
+        ),
+    };
+    format!("{delay}; clients that have not loaded their new files in time lose their connection")
 }
 
 fn provider_warning(world: &World, plan: &Plan) -> String {

@@ -7,7 +7,7 @@
 pub mod access;
 mod advice;
 pub(crate) mod backups;
-pub mod ca_change;
+mod ca_change;
 pub mod ca_schedule;
 pub mod certificates;
 mod daemon;

@@ -67,6 +67,7 @@ pub use data::{Data, DataPlace, Deleted, Place, SetAside, V2Store};
 pub use etcd::{Etcd, FullDatabase, Health, Membership, OwnServer};
 use etcd_charm_ports::etcd::{Channel, ClusterId, Member, MemberStatus, Minor, Version};
 use etcd_charm_ports::juju::{Databag, JujuVersion, Proxies, RelationId, UnitName};
+use etcd_charm_ports::tls;
 pub use heard::Heard;
 pub use host::{Checks, Daemons, Disk, Host, MonitorService, OwnMember, Releases, Server, Software, Tls};
 pub use inherited::{Inherited, Leftover, LeftoverKind};
@@ -85,7 +86,7 @@ pub use unread::Unread;
 use crate::event::Event;
 use crate::options::{OptionError, Options};
 use crate::relations::Endpoint;
-use crate::relations::access::AccessList;
+use crate::relations::access::{AccessList, Grant, Holder};
 use crate::relations::authority::{AuthorityRecord, REQUEST};
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
@@ -321,6 +322,12 @@ impl World {
         let unread = self.unread.iter().filter_map(Unread::endpoint);
         let mut all = self.related.iter().map(|one| one.endpoint).chain(unread);
         all.any(|endpoint| endpoint.takes_credentials() || endpoint == Endpoint::EtcdClient)
+    }
+
+    /// Whether a named client has a certificate that has not expired.
+    pub fn has_named_clients(&self) -> bool {
+        let named = self.peers.access.grants.values().filter(|grant| grant.holder == Holder::Person);
+        named.filter_map(Grant::leaf).any(|leaf| leaf.is_valid(tls::seconds(self.now_s)))
     }
 
     /// Whether a rotation that `rotate-ca` has requested is in progress.

@@ -11,7 +11,7 @@ use crate::reason::{CaProgress, CaStep, CaWait};
 use crate::world::World;
 
 /// The progress that keeps this unit `waiting`.
-pub fn progress(w: &World) -> Option<CaProgress> {
+pub(super) fn progress(w: &World) -> Option<CaProgress> {
     if w.is_outdated() {
         return None;
     }

@@ -76,6 +76,7 @@ pub struct UnitPortTrust {
     /// What all members must trust for the sake of this unit or its clients.
     pub needed: Trust,
     /// The CAs of the pairs that the unit hands to related applications, and of previous pairs that they may still use.
+    /// During `rotate-ca`, named clients count too.
     pub handed: Trust,
     /// Since when those applications have had their new pairs, while the previous ones are still trusted (Unix time, in
     /// seconds, by that unit's clock).

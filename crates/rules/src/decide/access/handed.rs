@@ -129,14 +129,35 @@ fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
     all
 }
 
-/// What the ports must trust for the pairs that related applications have or may still be using, and the delay during
-/// which they may use their previous pairs, if one is running. Nothing is given up while a relation cannot be read.
+/// During `rotate-ca`, counts the named clients as one more related application. That application has pairs of the
+/// retired CAs when the rotation begins, and is `handed` a new pair as soon as the operator can issue one.
+fn add_named_clients(w: &World, access: &AccessList, handed: &mut Trust, now: &mut Trust) {
+    if access.retired.is_empty() || !w.has_named_clients() {
+        return;
+    }
+    let is_retired = |anchor: &&Anchor| access.retired.includes(anchor);
+    let goal =
+        trust::current_generation(w, access).map(|goal| goal.anchor()).filter(|goal| !is_retired(&goal));
+    let needed_before = UnitPortTrust::read(&w.peers.own).needed;
+    if !goal.as_ref().is_some_and(|goal| needed_before.contains(goal)) {
+        handed.extend(needed_before.iter().filter(is_retired).cloned());
+    }
+    match goal.filter(|goal| trust::is_everywhere(w, goal)) {
+        Some(goal) => now.extend([goal]),
+        None => now.extend(handed.iter().filter(is_retired).cloned()),
+    }
+}
+
+/// What the ports must trust for the pairs that clients have or may still be using, and the delay during which they may
+/// use their previous pairs, if one is running. Nothing is given up while a relation cannot be read.
 pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
     let before = UnitPortTrust::read(&w.peers.own);
-    let (held, now) = (anchors(w, access, false), anchors(w, access, w.members().is_some()));
+    let held = anchors(w, access, false);
+    let mut now = anchors(w, access, w.members().is_some());
     // Until this unit has published its port trust, as after a refresh from the Python charm, there is no record of
     // what it has handed out. The CAs of the pairs in its relations then take that record's place.
     let mut handed = if before.are_known() { before.handed.clone() } else { held.clone() };
+    add_named_clients(w, access, &mut handed, &mut now);
     // The databag may still list a CA that this hook has already removed from the port trust. That CA is left out, or a
     // delay that runs for a different CA would make the ports trust it again.
     let trusted = &w.host.tls.port_trust.record.trust;

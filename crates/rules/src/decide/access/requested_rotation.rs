@@ -28,6 +28,8 @@ pub struct Plan {
     pub new_server_ca: BTreeSet<String>,
     /// The named clients, all of which need new credentials.
     pub named_clients: BTreeSet<String>,
+    /// How long clients have to load their new files, in seconds.
+    pub delay_s: u64,
     /// Whether the shared client certificate is replaced.
     pub replaces_shared: bool,
     /// Whether the client port goes on accepting the certificates of a related provider.
@@ -42,9 +44,10 @@ pub fn plan(w: &World) -> Result<Plan, String> {
             "a CA rotation is already in progress; juju status shows what it is waiting for".to_owned()
         );
     }
-    if access.authorities.is_none() || !access.is_in_use || w.members().is_none() || w.options.is_err() {
+    let is_ready = access.authorities.is_some() && access.is_in_use && w.members().is_some();
+    let Some(options) = w.options.as_ref().ok().filter(|_| is_ready) else {
         return Err("the cluster is not ready; run this action again once all units are active".to_owned());
-    }
+    };
     if grants::awaits_departure(w, &grants::current(w)) {
         return Err(
             "a unit that is being removed could read the new keys; run this action again once it is gone"
@@ -57,6 +60,7 @@ pub fn plan(w: &World) -> Result<Plan, String> {
         new_certificates: BTreeSet::new(),
         new_server_ca: BTreeSet::new(),
         named_clients: BTreeSet::new(),
+        delay_s: options.ca_change_delay_s,
         replaces_shared: is_internal || access.has_own_clients,
         admits_provider: !is_internal && listing::admits_others(w),
         access,

@@ -6,11 +6,12 @@
 
 use etcd_charm_ports::tls::{self, Bundle, Certificate};
 
+use super::server_ca_progress::is_switching;
 use crate::decide::ca_change::waiting_for_clients;
 use crate::decide::delay::{Delay, NEW_CERTIFICATES, WAITED_S};
 use crate::decide::{Next, Waiting};
 use crate::reason::{CaStep, Reason};
-use crate::relations::ca_trust::ClientsTold;
+use crate::relations::ca_trust::{ClientsTold, UnitTrust};
 use crate::relations::port_trust::{Anchor, generation};
 use crate::world::{InstalledCertificates, Related, World};
 
@@ -64,6 +65,7 @@ impl Round<'_> {
         if w.has_unread_credentials() {
             return None;
         }
+        let tells = tells || self.concerns_named_clients(w);
         let has_begun = (is_ripe || self.recorded(w).is_some()) && (tells || self.is_told(w));
         (self.concerns_clients(w) && has_begun)
             .then(|| ClientsTold { what: self.name(), at_s: self.delay(w).since_s })
@@ -71,8 +73,14 @@ impl Round<'_> {
 
     /// If only the client CA signs for clients, their certificates stay.
     pub fn concerns_clients(&self, w: &World) -> bool {
-        w.has_clients()
-            && (self.load == Load::Authority || w.host.tls.port_trust.admits(&Anchor::ServerCaForClients))
+        let is_for_related =
+            self.load == Load::Authority || w.host.tls.port_trust.admits(&Anchor::ServerCaForClients);
+        (is_for_related && w.has_clients()) || self.concerns_named_clients(w)
+    }
+
+    /// Named clients get the delay only if an operator has requested the change, and so is there to give them the new CA.
+    fn concerns_named_clients(&self, w: &World) -> bool {
+        self.load == Load::Authority && (w.is_rotating() || is_switching(w)) && w.has_named_clients()
     }
 
     /// Juju passes nothing on before a hook ends.
@@ -98,7 +106,11 @@ impl Round<'_> {
                 Some(is_own || tls::issuers(pem, self.authorities) != Bundle::default())
             }
         };
+        // The operator cannot issue credentials, or see the deadline, before the hook that brings the new CA has ended.
+        let is_published =
+            UnitTrust::read(&w.peers.own).trusted.is_some_and(|cas| cas.contains_all(self.authorities));
         w.related.iter().filter_map(knows).all(|knows| knows)
+            && (is_published || !self.concerns_named_clients(w))
     }
 
     /// Expired certificates help no client.

@@ -8,7 +8,8 @@ use etcd_charm_ports::tls::Bundle;
 use super::ca_rotation;
 use super::client_time::{BEFORE_EXPIRY_S, Round};
 use crate::decide::rotation::{trusts, who_does_not};
-use crate::relations::port_trust::Anchor;
+use crate::relations::access::Authorities;
+use crate::relations::port_trust::{Anchor, Trust};
 use crate::world::{Peer, World};
 
 /// Whether members may still connect to each other with their server certificates, as right after a takeover.
@@ -29,11 +30,15 @@ fn last_minutes_s(w: &World) -> Option<u64> {
 }
 
 /// Whom the switch to certificates of these CAs waits for. At a certificate's last chance that is only a member that
-/// serves, and in its last minutes nobody.
+/// serves, and in its last minutes nobody. During `rotate-ca` the members must also trust the new client CA, because
+/// the clients' time must not begin before named clients can get new credentials.
 pub(super) fn who_is_awaited(w: &World, cas: &Bundle) -> Option<String> {
     let is_last_chance = last_chances_s(w).any(|at_s| w.now_s >= at_s);
     let is_last_minute = last_minutes_s(w).is_some_and(|at_s| w.now_s >= at_s);
-    who_does_not(w, |peer| trusts(peer, cas) || (is_last_chance && (is_last_minute || !serves(w, peer))))
+    let generation = w.peers.access.authorities.as_ref().filter(|_| w.is_rotating());
+    let client_cas = Trust::from_iter(generation.map(Authorities::anchor));
+    let is_ready = |peer: &Peer| trusts(peer, cas) && trusts(peer, &client_cas);
+    who_does_not(w, |peer| is_ready(peer) || (is_last_chance && (is_last_minute || !serves(w, peer))))
 }
 
 /// Whether the server's certificate can wait no longer, and only clients have to know its successor's CA.

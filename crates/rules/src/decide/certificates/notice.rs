@@ -5,13 +5,12 @@
 //! A change that an operator has caused gets no notice: it may be the answer to a stolen key.
 
 use etcd_charm_ports::times;
-use etcd_charm_ports::tls::{self, Certificate};
+use etcd_charm_ports::tls::Certificate;
 
 use super::ca_rotation::{has_same_ca, pending};
 use super::server_ca_progress::is_switching;
 use crate::reason::Warning;
 use crate::relations::Changes;
-use crate::relations::access::Holder;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::Pair;
 use crate::relations::csr::CsrReplies;
@@ -37,9 +36,7 @@ pub(super) fn is_owed(w: &World) -> bool {
     if is_waived || !signs_requests || is_switching(w) {
         return false;
     }
-    let people = w.peers.access.grants.values().filter(|grant| grant.holder == Holder::Person);
-    let mut leaves = people.filter_map(|grant| grant.leaf());
-    leaves.any(|leaf| leaf.is_valid(tls::seconds(w.now_s))) || packed_until_s(w) > Some(w.now_s)
+    w.has_named_clients() || packed_until_s(w) > Some(w.now_s)
 }
 
 /// When the notice ends that this unit is giving (Unix time, in seconds). An authority that revokes signs the same key

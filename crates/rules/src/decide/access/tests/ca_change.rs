@@ -1,5 +1,6 @@
 //! The status during a change of CAs.
 
+use crate::decide::ca_schedule::packs_old_server_ca;
 use crate::decide::next;
 use crate::decide::rig::access::Cluster;
 use crate::decide::rig::worlds::done;
@@ -60,6 +61,29 @@ fn the_report_keeps_the_warnings_and_follows_a_blocked_status() {
         status.starts_with("blocked Missing relation") && status.contains("CA rotation, step 2"),
         "{status}"
     );
+}
+
+#[test]
+fn named_clients_get_the_delay_only_in_a_requested_change_of_the_server_ca() {
+    for is_requested in [true, false] {
+        let mut cluster = Cluster::own(3);
+        cluster.unrelate("k8s");
+        cluster.pack("alice");
+        cluster.wait(0);
+        let server = |cluster: &mut Cluster| cluster.world(2).host.tls.credentials.as_ref().unwrap().server();
+        let before = server(&mut cluster);
+        cluster.change_server_ca();
+        for unit in cluster.units.iter_mut().filter(|_| is_requested) {
+            unit.world.authority.relation = Some(("certificates:9".parse().unwrap(), "vault".to_owned()));
+        }
+        cluster.wait(0);
+        cluster.wait(580);
+        assert_eq!(server(&mut cluster) == before, is_requested);
+        assert_eq!(packs_old_server_ca(cluster.world(0)), is_requested);
+        cluster.wait(20);
+        assert_ne!(server(&mut cluster), before);
+        assert_eq!(cluster.status(2), "active Healthy with 3 known peers");
+    }
 }
 
 #[test]

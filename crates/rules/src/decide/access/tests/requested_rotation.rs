@@ -33,6 +33,26 @@ fn only_a_named_client_with_new_credentials_outlasts_the_rotation() {
 }
 
 #[test]
+fn named_clients_get_the_delay_without_a_related_application() {
+    for units in [1, 3] {
+        let mut cluster = Cluster::own(units);
+        cluster.unrelate("k8s");
+        cluster.pack("alice");
+        cluster.wait(0);
+        let old = cluster.clients[1].pairs[0].leaf.clone();
+        cluster.rotate_ca();
+        for seconds in [0, 599] {
+            cluster.wait(seconds);
+            assert!(progress(&mut cluster).contains("step 2 of 3: clients have until "));
+            assert_eq!(cluster.ports(&old), [0, units]);
+            cluster.pack("alice");
+        }
+        cluster.wait(1);
+        assert_eq!((progress(&mut cluster), cluster.ports(&old)), (String::new(), [0, 0]));
+    }
+}
+
+#[test]
 fn the_plan_says_when_clients_keep_the_providers_certificates() {
     let mut cluster = Cluster::inherited(1);
     cluster.settle();

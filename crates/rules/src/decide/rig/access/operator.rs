@@ -188,7 +188,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// `rotate-ca`. People lose their access, and come back as new clients if they get new credentials.
+    /// `rotate-ca`. People lose their access after the delay, and come back as new clients if they get new credentials.
     pub fn rotate_ca(&mut self) {
         self.await_leader();
         let leader = self.world(self.leader).clone();
