@@ -2,7 +2,7 @@
 
 use anyhow::{Result, anyhow, bail};
 use etcd_charm_ports::times;
-use etcd_charm_rules::decide::access::requested_rotation::{self, Plan};
+use etcd_charm_rules::decide::access::requested_rotation::{self, Plan, RemainingAccess};
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
@@ -44,11 +44,12 @@ pub(super) async fn run(call: Call<'_>, world: &World, given: &Parameters) -> Re
 
 fn effects(world: &World, plan: &Plan) -> Results {
     let mut results = Results::new();
-    let mut cas = vec!["member CA", "client CA"];
+    let mut replaced = vec!["member CA", "client CA"];
     if world.authority.is_internal() {
-        cas.push("internal server CA");
+        replaced.push("internal server CA");
     } else {
         results.insert("warning".to_owned(), provider_warning(world, plan));
+        replaced.extend(plan.replaces_server_keys.then_some("server keys"));
     }
     let mut units = Vec::from_iter(world.peers.existing().map(|(unit, _)| unit).chain([&world.unit]));
     units.sort_by_key(|unit| unit.number());
@@ -57,7 +58,7 @@ fn effects(world: &World, plan: &Plan) -> Results {
     if plan.replaces_shared {
         people.push("anyone who uses the shared client certificate");
     }
-    results.insert("replaces".to_owned(), list(cas));
+    results.insert("replaces".to_owned(), list(replaced));
     results.insert("restarts".to_owned(), format!("{} (one at a time, at least twice{outage})", list(units)));
     results.insert("get-new-certificates".to_owned(), list(&plan.new_certificates));
     results.insert("need-new-credentials".to_owned(), list(people));
@@ -82,15 +83,29 @@ fn time_for_clients(world: &World, plan: &Plan) -> String {
     format!("{delay}; clients that have not loaded their new files in time lose their connection")
 }
 
+/// What the rotation leaves of a provider's certificates, and how to end that.
 fn provider_warning(world: &World, plan: &Plan) -> String {
-    let warning =
-        format!("the server CA of {} and the server keys will not change", world.authority.signer());
-    if plan.admits_provider {
-        return format!(
-            "{warning}, and that CA's certificates give access until you set client_authority=own"
-        );
-    }
-    warning
+    let server_keys = if plan.replaces_server_keys { "" } else { " and the server keys" };
+    let unchanged = format!("the server CA of {}{server_keys} will not change", world.authority.signer());
+    let (consequence, option) = match plan.remaining_access {
+        None => ("clients will still trust the old server certificates", "certificate_authority=internal"),
+        Some(RemainingAccess::ServerKeys) => {
+            ("the server keys keep their access to etcd 3.4", "certificate_authority=internal")
+        }
+        Some(RemainingAccess::ProvidersKeys) => (
+            "the server keys and all client keys that this CA has certified keep their access",
+            if world.authority.relation.is_some() {
+                "client_authority=own"
+            } else {
+                "certificate_authority=internal"
+            },
+        ),
+    };
+    format!(
+        "{unchanged}, so {consequence}; to end that, run juju config {} {option}, and run rotate-ca once all units are \
+         active",
+        world.unit.application()
+    )
 }
 
 fn list(names: impl IntoIterator<Item = impl ToString>) -> String {

@@ -15,6 +15,12 @@ pub(super) fn progress(w: &World) -> Option<CaProgress> {
     if w.is_outdated() {
         return None;
     }
+    let progress = most_urgent(w)?;
+    let also = requested_rotation::awaited_provider(w).filter(|wait| *wait != progress.wait);
+    Some(CaProgress { also, ..progress })
+}
+
+fn most_urgent(w: &World) -> Option<CaProgress> {
     let rotation = requested_rotation::progress(w);
     // Step 2 is the cue to issue credentials, so nothing hides step 1 of a rotation, and nothing leads back to it.
     let first_step = match &rotation {
@@ -23,14 +29,13 @@ pub(super) fn progress(w: &World) -> Option<CaProgress> {
         None => CaStep::Trust,
     };
     let all = [rotation, server_ca_progress::of(w), access::progress::of_client_authority(w)];
-    let most_urgent =
-        all.into_iter().flatten().min_by_key(|one| (one.deadline_s.unwrap_or(u64::MAX), one.step))?;
-    Some(CaProgress { step: most_urgent.step.max(first_step), ..most_urgent })
+    let first = all.into_iter().flatten().min_by_key(|one| (one.deadline_s.unwrap_or(u64::MAX), one.step))?;
+    Some(CaProgress { step: first.step.max(first_step), ..first })
 }
 
 /// The report of a step that waits for the units or for a CA.
 pub(super) fn waiting(w: &World, step: CaStep, wait: CaWait) -> CaProgress {
-    CaProgress { is_rotation: w.is_rotating(), step, wait, deadline_s: None }
+    CaProgress { is_rotation: w.is_rotating(), step, wait, deadline_s: None, also: None }
 }
 
 /// The report of a step that gives clients time to load `what`.

@@ -379,6 +379,7 @@ fn expiring_certificates_are_reported_in_time() {
     assert!(!certificates_need_a_look(&w.host, w.now_s), "its renewal is timed work");
     let own = OwnRequest {
         renews_on: None,
+        retired: None,
         key: credentials().server_key,
         request: String::new(),
         certificate: None,

@@ -44,6 +44,14 @@ reasons! {
         short: "waiting until all members drop the old CA",
         meaning: "Step 3. The members restart one at a time, and no longer trust the old CA afterwards.",
         remedy: "No action is needed, unless the named unit is down. In that case, start it or remove it.";
+    ServerKey { provider: String = "easyrsa", application: String = "etcd" }
+        Waiting: "waiting for a new server key from {provider}; if it cannot issue one: juju config {application} \
+            certificate_authority=internal",
+        short: "waiting for {provider}, or set certificate_authority=internal"
+            | "waiting for a new server key from {provider}" | "waiting for a new server key",
+        meaning: "On etcd 3.4, a member's server key gives access to its client port, so `rotate-ca` has requested a \
+            renewal. The charm replaces its own CAs meanwhile, and adds this message to the other steps.",
+        remedy: "[Get the provider working](../how-to/certificates.md#renewal), or run the command in the status.";
     Leader
         Waiting: "waiting for the leader's next hook",
         meaning: "The leader has yet to record that the change has begun, or that it has ended.",
@@ -75,6 +83,8 @@ pub struct CaProgress {
     pub wait: CaWait,
     /// When the clients' time ends, if the step waits for that (Unix time, in seconds).
     pub deadline_s: Option<u64>,
+    /// What the change waits for besides this step.
+    pub also: Option<CaWait>,
 }
 
 impl CaProgress {
@@ -96,6 +106,7 @@ impl CaProgress {
 
 impl fmt::Display for CaProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.heading(), self.wait)
+        write!(f, "{}{}", self.heading(), self.wait)?;
+        self.also.iter().try_for_each(|also| write!(f, "; also {also}"))
     }
 }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::Changes;
 use super::access::AccessList;
 use super::certificates::Pair;
+use super::retired::RetiredKeys;
 
 /// Key of the authority's private key in the application's databag (Juju 2.9).
 pub const KEY: &str = "authority-key";
@@ -58,6 +59,9 @@ pub struct OwnRequest {
     /// The same for related applications, by the relation's tag (`db-7`).
     #[serde(default)]
     pub consumers: BTreeMap<String, ClientRequest>,
+    /// The server keys that were given up for this request or an earlier one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retired: Option<RetiredKeys>,
 }
 
 /// A key and request for a client certificate.

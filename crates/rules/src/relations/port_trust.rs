@@ -71,6 +71,9 @@ pub struct UnitPortTrust {
     pub trusted: Trust,
     /// A restart is due, until which the server may still trust more than `trusted`.
     pub is_restart_due: bool,
+    /// `rotate-ca` has yet to replace the unit's server key.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_old_server_key: bool,
     /// The ports at which the server trusts the server CA only until that restart.
     pub dropping: Trust,
     /// What all members must trust for the sake of this unit or its clients.

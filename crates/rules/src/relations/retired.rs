@@ -1,4 +1,4 @@
-//! The record of a `rotate-ca` request. It names what has to be replaced, so no clock and no counter is involved.
+//! The records of a `rotate-ca` request. They name what has to be replaced, so no clock and no counter is involved.
 
 use std::collections::BTreeSet;
 
@@ -40,6 +40,31 @@ impl Retired {
     pub fn includes_key_of(&self, request: &str) -> bool {
         !self.server_keys.is_empty() && key_digest(request).is_some_and(|key| self.server_keys.contains(&key))
     }
+}
+
+/// The server keys that one unit has given up. The record outlasts the rotation, because a provider that creates keys
+/// goes on offering the old one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RetiredKeys {
+    /// The retired generations of the last rotation that the unit has acted on, which identify that rotation.
+    pub rotation: BTreeSet<String>,
+    /// The digests of the public keys.
+    pub keys: BTreeSet<String>,
+    /// The renewal that the unit had last requested from such a provider, as its Unix time in seconds.
+    pub renewal_s: Option<u64>,
+}
+
+impl RetiredKeys {
+    /// Whether this certificate is for a retired key.
+    pub fn includes(&self, leaf: &Certificate) -> bool {
+        self.keys.contains(&certified_key_digest(leaf))
+    }
+}
+
+/// The digest of the public key in a certificate.
+pub(crate) fn certified_key_digest(leaf: &Certificate) -> String {
+    hex(sha256(&leaf.public_key))
 }
 
 /// The digest of the public key in a certificate signing request (PEM).

@@ -3,6 +3,7 @@
 mod bags;
 mod demands;
 mod reply;
+mod retired_keys;
 mod uses;
 
 use std::collections::BTreeMap;
@@ -75,6 +76,7 @@ impl World {
         });
         OwnRequest {
             renews_on,
+            retired: self.next_retired_keys(),
             key: made.key_pem,
             request: made.csr_pem,
             certificate: None,

@@ -161,6 +161,7 @@ mod tests {
         let (server, client) = (Request::new("etcd-0", &[]).unwrap(), Request::new("client", &[]).unwrap());
         OwnRequest {
             renews_on: None,
+            retired: None,
             key: server.key_pem,
             request: server.csr_pem,
             certificate: None,

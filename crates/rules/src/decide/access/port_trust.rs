@@ -48,7 +48,7 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     let needs = w.peers.existing().flat_map(|(_, peer)| &peer.port_trust.needed);
     let known: Trust =
         needs.chain(w.host.tls.port_trust.record.trust.iter().filter(|_| !is_new)).cloned().collect();
-    let is_timely = server_certificate(w).is_some_and(|server| server.is_valid(tls::seconds(w.now_s)));
+    let is_timely = w.host.server_certificate().is_some_and(|server| server.is_valid(tls::seconds(w.now_s)));
     let is_well =
         w.own_voter().is_some() && w.members().is_some() && w.etcd.permission == Permission::Granted;
     let server_ca = match (&access.authorities, known.is_empty()) {
@@ -61,16 +61,11 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     Next::unless_failed(w, Step::MakeGeneration(server_ca))
 }
 
-/// This unit's server certificate.
-fn server_certificate(w: &World) -> Option<Certificate> {
-    Certificate::leaf(&w.host.tls.credentials.as_ref()?.server_certificate)
-}
-
 /// Writes the port trust if its files, its record or this unit's certificates are not what they should be. A running
 /// server is marked for a restart if a trust file or the epoch changes.
 pub(crate) fn next(w: &World) -> Option<Next> {
     let (port_trust, signed, server) =
-        (&w.host.tls.port_trust, w.host.tls.credentials.as_ref()?, server_certificate(w)?);
+        (&w.host.tls.port_trust, w.host.tls.credentials.as_ref()?, w.host.server_certificate()?);
     let access = grants::current(w);
     if trust::current_generation(w, &access).is_none() && !port_trust.files_are_used() {
         return None;
@@ -261,6 +256,7 @@ pub(crate) fn to_publish(w: &World) -> Option<UnitPortTrust> {
     Some(UnitPortTrust {
         trusted: trust::trusted_by_own_server(w),
         is_restart_due: w.host.server.restart_due.is_some(),
+        keeps_old_server_key: w.keeps_old_server_key(),
         dropping: trust::dropping(w),
         needed: needs(w, &access, None),
         handed,

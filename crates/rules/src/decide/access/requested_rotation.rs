@@ -1,13 +1,15 @@
 //! The start, the progress and the end of a CA rotation that `rotate-ca` has requested. The request only marks CAs as
 //! retired. The rules of [`rotation`](crate::decide::rotation) then replace them, as they replace CAs that are due.
 //!
-//! Invariant: the request stays in the access list until no running server trusts a retired CA.
+//! Invariant: the request stays in the access list until no running server trusts a retired CA, or an old server
+//! key that the rotation replaces.
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::tls::Bundle;
 
-use super::{grants, listing, progress};
+use super::{grants, progress};
 use crate::decide::ca_change::waiting;
 use crate::decide::certificates::ca_rotation;
 use crate::reason::{CaProgress, CaStep, CaWait};
@@ -32,8 +34,19 @@ pub struct Plan {
     pub delay_s: u64,
     /// Whether the shared client certificate is replaced.
     pub replaces_shared: bool,
-    /// Whether the client port goes on accepting the certificates of a related provider.
-    pub admits_provider: bool,
+    /// Whether the members get new server keys.
+    pub replaces_server_keys: bool,
+    /// The keys that still give access afterwards.
+    pub remaining_access: Option<RemainingAccess>,
+}
+
+/// Keys from a certificate provider whose access a rotation cannot end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RemainingAccess {
+    /// The client port trusts the provider's CA, and so every server key and client key that this CA has certified.
+    ProvidersKeys,
+    /// The client port of etcd 3.4 trusts the server's own key, and no provider is related that could replace it.
+    ServerKeys,
 }
 
 /// Plans a rotation, or says why none can start now.
@@ -62,7 +75,8 @@ pub fn plan(w: &World) -> Result<Plan, String> {
         named_clients: BTreeSet::new(),
         delay_s: options.ca_change_delay_s,
         replaces_shared: is_internal || access.has_own_clients,
-        admits_provider: !is_internal && listing::admits_others(w),
+        replaces_server_keys: w.rotates_server_key(),
+        remaining_access: remaining_access(w),
         access,
     };
     for grant in plan.access.grants.values() {
@@ -76,6 +90,19 @@ pub fn plan(w: &World) -> Result<Plan, String> {
         affected.insert(grant.owner.clone());
     }
     Ok(plan)
+}
+
+fn remaining_access(w: &World) -> Option<RemainingAccess> {
+    if w.authority.is_internal() {
+        return None;
+    }
+    if !w.peers.access.has_own_clients {
+        return Some(RemainingAccess::ProvidersKeys);
+    }
+    let of_peers = w.peers.existing().filter_map(|(_, peer)| peer.record.version.clone());
+    let has_old_etcd =
+        of_peers.chain(w.installed_version()).any(|version| !version.has_gateway_certificate());
+    (has_old_etcd && w.authority.relation.is_none()).then_some(RemainingAccess::ServerKeys)
 }
 
 /// Why a rotation must not start now, although it can be planned: it would wait for a member that is down, and hand the
@@ -115,15 +142,36 @@ fn everything_in_use(w: &World) -> Retired {
     }
 }
 
-/// What the rotation waits for; `None` once no member trusts a retired CA.
+/// What the rotation waits for; `None` once no member trusts a retired CA or an old server key.
 fn awaited(w: &World, access: &AccessList) -> Option<CaProgress> {
     let retired = &access.retired;
     if let Some(progress) = progress::of_replacement(w, access, |anchor| retired.includes(anchor)) {
         return Some(progress);
     }
+    if let Some(unit) = unit_with_old_server_key(w) {
+        return Some(match awaited_provider(w) {
+            Some(wait) => waiting(w, CaStep::Drop, wait),
+            None => waiting(w, CaStep::Switch, CaWait::Use { name: unit.to_string() }),
+        });
+    }
     let internal_ca = Bundle::parse(retired.internal_ca.as_ref()?).ok()?;
     let wait = CaWait::Drop { name: "every member".to_owned() };
     (!ca_rotation::is_dropped(w, &internal_ca)).then(|| waiting(w, CaStep::Drop, wait))
+}
+
+fn unit_with_old_server_key(w: &World) -> Option<&UnitName> {
+    if w.keeps_old_server_key() {
+        return Some(&w.unit);
+    }
+    w.peers.existing().find(|(_, peer)| peer.port_trust.keeps_old_server_key).map(|(unit, _)| unit)
+}
+
+/// The wait for the provider, until every unit uses a different server key.
+pub(crate) fn awaited_provider(w: &World) -> Option<CaWait> {
+    let (_, provider) =
+        w.authority.relation.as_ref().filter(|_| w.is_rotating() && !w.authority.is_internal())?;
+    unit_with_old_server_key(w)?;
+    Some(CaWait::ServerKey { provider: provider.clone(), application: w.unit.application().to_owned() })
 }
 
 /// Removes a completed request from the leader's access list, together with the named clients that it has locked out.

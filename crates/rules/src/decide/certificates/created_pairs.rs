@@ -21,7 +21,9 @@ use crate::world::renewal::{PairState, wants_successor};
 /// This unit's requests in the older protocol; `None` while it does not know its names.
 pub(crate) fn requests(w: &World) -> Option<Changes> {
     let (created, published) = (&w.authority.created, &w.authority.published);
-    let server = renewal_s(w, created.server.as_ref(), server_renewal_s(published));
+    let before = server_renewal_s(published);
+    let server =
+        renewal_for_retired_key_s(w, before).or_else(|| renewal_s(w, created.server.as_ref(), before));
     let mut all = w.authority.request.as_ref()?.write(server);
     let asked = clients_asked_for(published);
     let consumer = |name: String| {
@@ -39,6 +41,15 @@ pub(crate) fn requests(w: &World) -> Option<Changes> {
     }
     all.extend(ask_for_clients(&clients));
     Some(all)
+}
+
+/// The time for a renewal of the server's pair, unless one was requested since this unit retired its keys. The time
+/// differs from `before`, or the authority would keep its answer.
+fn renewal_for_retired_key_s(w: &World, before: Option<u64>) -> Option<u64> {
+    let retired = w.host.retired_keys()?;
+    let is_due = before.is_none() || before == retired.renewal_s;
+    let at_s = if before == Some(w.now_s) { w.now_s + 1 } else { w.now_s };
+    is_due.then_some(at_s)
 }
 
 /// When the renewal of this pair was requested: now, or `before`. If the answer is missing, or is due when it

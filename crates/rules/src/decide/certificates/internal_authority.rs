@@ -205,6 +205,7 @@ mod tests {
         let made = Request::new(&wanted.common_name, &sans).unwrap();
         OwnRequest {
             renews_on: None,
+            retired: None,
             key: made.key_pem,
             request: made.csr_pem,
             certificate: None,

@@ -33,7 +33,8 @@ pub fn record_packed(w: &World, pair: &Pair) -> Changes {
 pub(super) fn is_owed(w: &World) -> bool {
     let is_waived = w.options.as_ref().is_ok_and(|options| options.ca_change_delay_s == 0);
     let signs_requests = !w.authority.is_internal() && matches!(w.authority.signed, CsrReplies::Said(_));
-    if is_waived || !signs_requests || is_switching(w) {
+    let is_requested = is_switching(w) || (w.is_rotating() && w.rotates_server_key());
+    if is_waived || !signs_requests || is_requested {
         return false;
     }
     w.has_named_clients() || packed_until_s(w) > Some(w.now_s)

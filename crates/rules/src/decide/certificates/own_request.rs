@@ -8,7 +8,7 @@ use crate::step::Step;
 use crate::world::World;
 use crate::world::renewal::wants_successor;
 
-/// Makes a request if there is none for this unit's names, if its key is retired, or if the `certificate` signed for it
+/// Makes a request if there is none for this unit's names, if its key has to be retired, or if the `certificate` signed for it
 /// has to be renewed. A request for another kind of `key` stays only if it has been answered. `None` as long as this
 /// unit does not know its names.
 pub(crate) fn make(
@@ -22,7 +22,7 @@ pub(crate) fn make(
         let asked = tls::asked(&own.request).filter(|asked| asked.is_for(&wanted.common_name, &sans));
         asked.is_some_and(|asked| match certificate(own) {
             Some(pem) if is_needed_first(w, &pem) => true,
-            _ if w.peers.access.retired.includes_key_of(&own.request) => false,
+            _ if w.must_retire_keys() => false,
             Some(pem) => !wants_successor(&pem, own.made_s, w.now_s) && !is_of_passing_ca(w, own, &pem),
             None => asked.key == key,
         })

@@ -42,6 +42,8 @@ fn step(w: &World) -> Option<Step> {
     match w.authority.signed {
         // It is unknown what the authority has already signed.
         CsrReplies::Unreadable(_) => return None,
+        // Whichever protocol the authority speaks, a new request is what retires the keys.
+        CsrReplies::Silent if w.must_retire_keys() => return own_request::make(w, key_kind(w), |_| None),
         CsrReplies::Silent if !w.authority.has_units || w.authority.created.ca.is_some() => return None,
         CsrReplies::Silent | CsrReplies::Said(_) => {}
     }

@@ -230,6 +230,22 @@ mod slow {
     }
 
     #[test]
+    fn a_requested_rotation_replaces_a_providers_server_keys_once_it_answers() {
+        use Op::*;
+        let all: [&[Op]; 3] = [
+            &[RotateCa, AddUnit, Lead(1)],
+            &[Fail(Outage::Silence, 2), RotateCa, Pass(3), RotateCa],
+            &[AwaitRenewal, Pack(0), Rename, RotateCa],
+        ];
+        for kind in [Kind::EasyRsa, Kind::SelfSigned, Kind::Manual] {
+            for ops in all {
+                let start = Start { kind, units: 2, version: "3.4.23", ..self_signed("own") };
+                assert_eq!(play(start, ops, 330, None), Ok(()), "{kind:?} {ops:?}");
+            }
+        }
+    }
+
+    #[test]
     fn an_internal_ca_from_a_requested_rotation_is_renewed_at_its_own_age() {
         let start = Start { kind: Kind::Internal, units: 2, ..self_signed("own") };
         assert_eq!(play(start, &[Op::Pass(130), Op::RotateCa], 3000, None), Ok(()));

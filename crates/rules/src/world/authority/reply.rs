@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use etcd_charm_ports::tls::{self, Bundle};
 
 use super::demands::Demands;
+use super::retired_keys::is_outdated_offer;
 use crate::options::CertificateAuthority;
 use crate::relations::authority::{AuthorityRecord, Client, Draft};
 use crate::relations::certificates::{LegacyReply, Pair, Request};
@@ -50,6 +51,7 @@ impl Authority {
         let mut older = older_answer(&all, &demands);
         let clients = std::mem::take(&mut older.clients);
         let created = older.clone();
+        older.server.take_if(|pair| is_outdated_offer(pair, &facts.juju.peers, host));
         let checked = |answer| match demands.check(&answer) {
             usable @ AuthorityReply::Usable(_) => usable,
             other => demands.usable_part(&answer, host).map_or(other, AuthorityReply::Usable),

@@ -1,6 +1,6 @@
 //! What the operator sees of `rotate-ca`, and what becomes of named clients.
 
-use crate::decide::access::requested_rotation::{plan, why_not_start};
+use crate::decide::access::requested_rotation::{RemainingAccess, plan, why_not_start};
 use crate::decide::ca_change;
 use crate::decide::rig::access::Cluster;
 
@@ -53,13 +53,51 @@ fn named_clients_get_the_delay_without_a_related_application() {
 }
 
 #[test]
-fn the_plan_says_when_clients_keep_the_providers_certificates() {
+fn the_plan_says_which_keys_keep_their_access() {
     let mut cluster = Cluster::inherited(1);
     cluster.settle();
     let open = plan(cluster.world(0)).unwrap();
-    assert!(open.admits_provider && !open.replaces_shared && open.new_certificates.is_empty());
-    let closed = plan(Cluster::own(1).world(0)).unwrap();
-    assert!(!closed.admits_provider && closed.replaces_shared && closed.new_certificates.contains("k8s"));
+    assert_eq!(open.remaining_access, Some(RemainingAccess::ProvidersKeys));
+    assert!(!open.replaces_server_keys && !open.replaces_shared && open.new_certificates.is_empty());
+    let mut w = Cluster::own(1).world(0).clone();
+    let closed = plan(&w).unwrap();
+    assert_eq!(closed.remaining_access, None);
+    assert!(closed.replaces_server_keys && closed.replaces_shared && closed.new_certificates.contains("k8s"));
+    w.authority.relation = None;
+    assert_eq!(plan(&w).unwrap().remaining_access, Some(RemainingAccess::ServerKeys));
+}
+
+/// Its CAs are replaced, and only the provider's answer is missing.
+fn with_silent_provider() -> Cluster {
+    let mut cluster = Cluster::own(3);
+    cluster.is_provider_silent = true;
+    let old = cluster.given();
+    cluster.rotate_ca();
+    cluster.wait(0);
+    assert!(progress(&mut cluster).contains("; also waiting for a new server key from easyrsa; "));
+    cluster.wait(600);
+    assert_eq!(cluster.ports(&old), [0, 0]);
+    cluster
+}
+
+#[test]
+fn a_silent_provider_delays_only_the_server_keys() {
+    let mut cluster = with_silent_provider();
+    let waits = "waiting Changing the CA: CA rotation, step 3 of 3: waiting for a new server key from easyrsa; if it \
+        cannot issue one: juju config etcd certificate_authority=internal";
+    assert!(cluster.status(1).starts_with(waits), "{}", cluster.status(1));
+    cluster.is_provider_silent = false;
+    cluster.wait(0);
+    assert_eq!(cluster.status(1), "active Healthy with 3 known peers");
+}
+
+#[test]
+fn a_rotation_ends_when_the_provider_is_removed() {
+    let mut cluster = with_silent_provider();
+    cluster.theft.server_certificates.clear();
+    cluster.units.iter_mut().for_each(|unit| unit.world.authority.relation = None);
+    cluster.wait(0);
+    assert_eq!(cluster.status(1), "blocked Missing relation to certificate authority.");
 }
 
 #[test]

@@ -66,6 +66,7 @@ fn the_older_request_is_withdrawn_once_the_newer_one_is_understood() {
     w.authority.request = Some(Request::new(&w.unit, &addresses, &[]));
     w.host.tls.request = Some(OwnRequest {
         renews_on: None,
+        retired: None,
         key: "KEY".to_owned(),
         request: "REQUEST".to_owned(),
         certificate: None,

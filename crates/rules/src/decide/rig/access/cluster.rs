@@ -20,7 +20,7 @@ use crate::options::Options;
 use crate::reason::Reason;
 use crate::relations::access::AccessList;
 use crate::relations::ca_trust::UnitTrust;
-use crate::relations::certificates::{Pair, Request};
+use crate::relations::certificates::{Pair, Request, server_renewal_s};
 use crate::relations::cluster::UnitRecord;
 use crate::relations::port_trust::UnitPortTrust;
 use crate::step::Step;
@@ -43,6 +43,8 @@ pub(crate) struct Unit {
     pub published: BTreeMap<RelationId, Databag>,
     /// What the server CA has for it.
     pub offer: Credentials,
+    /// The renewal that the offer answers.
+    pub renewed_s: Option<u64>,
 }
 
 #[derive(Debug, Clone)]
@@ -59,6 +61,10 @@ pub(crate) struct Cluster {
     /// The certificates whose holders were reported as revoked, in that order.
     pub revoked: Vec<Certificate>,
     pub theft: Theft,
+    /// The server CA.
+    pub provider: tls::Authority,
+    /// The provider answers no request for a renewal.
+    pub is_provider_silent: bool,
     /// The operator has asked the client port to trust the server CA, whose shared pair cannot be revoked.
     pub was_reopened: bool,
     /// `shop` has had an entry in `client_prefixes`, so its request is judged anew without one.
@@ -82,11 +88,10 @@ pub(crate) fn signed(ca: &tls::Authority, name: &str, sans: &[String]) -> Pair {
 }
 
 /// What a new server CA gives each of three units.
-pub(super) fn offers() -> [Credentials; 3] {
-    let ca = server_ca();
-    let shared = signed(&ca, "client", &[]);
+pub(super) fn offers(ca: &tls::Authority) -> [Credentials; 3] {
+    let shared = signed(ca, "client", &[]);
     [1, 2, 3].map(|host| {
-        let server = signed(&ca, "server", &[format!("10.0.0.{host}")]);
+        let server = signed(ca, "server", &[format!("10.0.0.{host}")]);
         Credentials {
             ca: ca.certificate_pem.clone(),
             server_certificate: server.certificate,
@@ -112,9 +117,19 @@ impl Cluster {
             let pair = pair.map(|(key, value)| (format!("client_{key}"), value.clone()));
             let published = [("db:1".parse().unwrap(), pair.into())].into();
             let server = Some(Server::start(&w.host));
-            Unit { world: w, server, hook: None, options_seen: 0, revocations_seen: [0; 2], published, offer }
+            Unit {
+                world: w,
+                server,
+                hook: None,
+                options_seen: 0,
+                revocations_seen: [0; 2],
+                published,
+                offer,
+                renewed_s: None,
+            }
         };
-        let units: Vec<Unit> = (0..).zip(offers()).take(count).map(unit).collect();
+        let provider = server_ca();
+        let units: Vec<Unit> = (0..).zip(offers(&provider)).take(count).map(unit).collect();
         let theirs = [("bob".to_owned(), ["root".to_owned()].into()), ("carol".to_owned(), [].into())];
         let users = Users { users: theirs.into(), ..Users::default() };
         let mut cluster = Cluster {
@@ -129,6 +144,8 @@ impl Cluster {
             clients: Vec::new(),
             revoked: Vec::new(),
             theft: Theft::default(),
+            provider,
+            is_provider_silent: false,
             was_reopened: false,
             was_shop_named: false,
             is_stuck: false,
@@ -254,12 +271,24 @@ impl Cluster {
         for (relation, changes) in publication(w, "token").unit {
             self.changes += match relation.endpoint() {
                 "cluster" => write(&mut w.juju.peers.own, changes),
-                "certificates" => 0,
+                "certificates" => write(&mut w.authority.published, changes),
                 _ => write(published.entry(relation).or_default(), changes),
             };
         }
         *hook = None;
         self.hand_over(at);
+        self.renew_server_pair(at);
+    }
+
+    /// The provider creates a new key whenever the unit's request names another renewal.
+    fn renew_server_pair(&mut self, at: usize) {
+        let Unit { world: w, offer, renewed_s, .. } = &mut self.units[at];
+        let requested_s = server_renewal_s(&w.authority.published);
+        if requested_s != *renewed_s && !self.is_provider_silent {
+            *offer = offer.with_server(offers(&self.provider)[at].server());
+            *renewed_s = requested_s;
+            self.changes += 1;
+        }
     }
 
     /// Runs hooks until they change nothing.

@@ -79,6 +79,9 @@ impl Cluster {
         self.options.insert(option.to_owned(), value.into());
         self.options_set += 1;
         self.was_reopened |= value == "relation";
+        if value == "relation" {
+            self.theft.server_certificates.clear();
+        }
         self.was_shop_named |= value.contains("shop=");
         self.reconsider();
     }
@@ -195,6 +198,7 @@ impl Cluster {
         if !self.theft.steal_and_rotate(&leader, &mut self.application) {
             return;
         }
+        self.theft.steal_server_keys(&leader, self.units.iter().map(|unit| &unit.world.host));
         for person in self.clients.iter_mut().filter(|client| client.kind == Kind::Person) {
             person.is_gone = true;
             self.theft.certificates.extend(person.pairs.iter().map(|pair| pair.leaf.clone()));
@@ -226,7 +230,8 @@ impl Cluster {
     }
 
     pub fn change_server_ca(&mut self) {
-        self.units.iter_mut().zip(offers()).for_each(|(unit, offer)| unit.offer = offer);
+        self.provider = server_ca();
+        self.units.iter_mut().zip(offers(&self.provider)).for_each(|(unit, offer)| unit.offer = offer);
     }
 
     /// A cluster that is left alone for years is in order first, and all certificates are still valid afterwards.

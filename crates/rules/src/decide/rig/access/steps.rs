@@ -1,7 +1,7 @@
 //! What steps with real certificates leave on a machine and in the databags.
 
 use etcd_charm_ports::juju::{Changes, Databag};
-use etcd_charm_ports::tls::Certificate;
+use etcd_charm_ports::tls::{self, Certificate};
 
 use crate::decide::access::{grants, last_steps};
 use crate::decide::rig::worlds::written;
@@ -40,6 +40,9 @@ pub(crate) fn write_files(w: &mut World, step: Step) {
             }
             (restart, w.host.tls.port_trust.revoked) = (change.restart, Some(change.record.revoked.clone()));
             (w.host.tls.port_trust.record, w.host.tls.port_trust.files) = (change.record, change.files);
+        }
+        Step::MakeRequest { common_name, sans, .. } => {
+            w.host.tls.request = Some(w.with_request(tls::Request::new(&common_name, &sans).unwrap()));
         }
         Step::WriteCredentials(files) => install(&mut w.host, files),
         Step::WriteTrusted { authorities: ca, restart: is_due } => {

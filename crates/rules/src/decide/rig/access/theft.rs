@@ -14,6 +14,9 @@ use crate::world::{Host, World};
 pub(crate) struct Theft {
     /// The certificates whose keys the thief has, including new ones that it has signed with the CAs' keys.
     pub certificates: Vec<Certificate>,
+    /// A provider's server certificates whose keys the thief has. Their CA stays, so they must only be refused. The
+    /// operator gives that up by making the client port trust the provider's CA.
+    pub server_certificates: Vec<Certificate>,
 }
 
 impl Theft {
@@ -32,6 +35,16 @@ impl Theft {
         true
     }
 
+    /// Copies the server keys of a rotation that has just started, unless its preview has said that they keep their
+    /// access. While the client port is still closing, that change decides when they lose it.
+    pub fn steal_server_keys<'a>(&mut self, leader: &World, hosts: impl Iterator<Item = &'a Host>) {
+        let plan = requested_rotation::plan(leader).unwrap();
+        let is_reopening = leader.options.as_ref().unwrap().access.is_own == Some(false);
+        if plan.remaining_access.is_none() && !plan.access.is_closing && !is_reopening {
+            self.server_certificates.extend(hosts.filter_map(Host::server_certificate));
+        }
+    }
+
     /// Whether a rotation was requested and has not ended.
     pub fn is_rotating(&self, application: &Databag) -> bool {
         !self.certificates.is_empty() && !AccessList::read(application).retired.is_empty()
@@ -39,10 +52,14 @@ impl Theft {
 
     /// Whether the thief can connect to this server, or pose as a server to the unit's clients.
     pub fn endangers(&self, server: &Server, host: &Host) -> bool {
+        let gets_in = |stolen: &Certificate| (0..2).any(|port| server.admits(host, port, stolen));
+        if self.server_certificates.iter().any(gets_in) {
+            return true;
+        }
         self.certificates.iter().any(|stolen| {
-            let own = Certificate::leaf(&host.tls.credentials.as_ref().unwrap().server_certificate).unwrap();
+            let own = host.server_certificate().unwrap();
             let server_cas = host.tls.certificates.as_ref().unwrap().trusted.certificates();
-            (0..2).any(|port| server.admits(host, port, stolen))
+            gets_in(stolen)
                 || server_cas.iter().any(|ca| ca.subject == stolen.issuer)
                 || own.public_key == stolen.public_key
         })

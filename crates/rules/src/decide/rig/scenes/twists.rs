@@ -274,6 +274,7 @@ pub(super) const FOUND: [Twist; 62] = [
     twist("a certificate was requested", |w| {
         w.host.tls.request = Some(OwnRequest {
             renews_on: None,
+            retired: None,
             key: String::new(),
             request: String::new(),
             certificate: None,

@@ -185,6 +185,9 @@ impl Cluster {
             Op::ClientAuthority(mode) => {
                 self.options.insert("client_authority".to_owned(), mode.into());
                 self.ledger.packed = None;
+                if mode == "relation" {
+                    self.ledger.theft.server_certificates.clear();
+                }
             }
             Op::Pack(position) => self.pack(self.pick(position)),
             Op::Revoke if may_revoke => {
@@ -211,6 +214,7 @@ impl Cluster {
         if !self.ledger.theft.steal_and_rotate(&leader, &mut self.application) {
             return;
         }
+        self.ledger.theft.steal_server_keys(&leader, self.units.values().map(|unit| &unit.world.host));
         if self.authority.kind == Kind::Internal {
             let servers = self.units.values().filter_map(|unit| unit.leaf.clone());
             self.ledger.theft.certificates.extend(servers);

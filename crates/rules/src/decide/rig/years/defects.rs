@@ -8,6 +8,7 @@ use super::oracle::Verdict;
 use super::{Op, Start, play, self_signed};
 use crate::decide::rig::worlds::healthy;
 use crate::reason::CertificateReason;
+use crate::relations::retired::RetiredKeys;
 use crate::world::AuthorityReply;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +40,12 @@ impl Cluster {
                 w.peers.units.values_mut().for_each(|peer| peer.trust.needed = peer.trust.trusted.clone());
             }
             Some(Defect::ForgetsRotation) => w.peers.access.retired.generations.clear(),
-            Some(Defect::KeepsServerKeys) => w.peers.access.retired.server_keys.clear(),
+            Some(Defect::KeepsServerKeys) => {
+                let rotation = w.peers.access.retired.generations.clone();
+                if let Some(own) = &mut w.host.tls.request {
+                    own.retired = Some(RetiredKeys { rotation, ..RetiredKeys::default() });
+                }
+            }
             Some(Defect::AsksForClients) => w.options.as_mut().unwrap().access.is_own = Some(false),
             _ => {}
         }
@@ -83,8 +89,10 @@ mod slow {
 
     #[test]
     fn a_server_key_that_outlasts_a_requested_rotation_is_caught() {
-        let start = Start { kind: Kind::Internal, units: 1, ..self_signed("own") };
-        let outcome = play(start, &[Op::RotateCa], 40, Some(Defect::KeepsServerKeys));
-        assert_eq!(outcome.map_err(|broken| broken.verdict), Err(Verdict::Compromised));
+        for kind in [Kind::Internal, Kind::SelfSigned] {
+            let start = Start { kind, units: 1, version: "3.4.23", ..self_signed("own") };
+            let outcome = play(start, &[Op::RotateCa], 40, Some(Defect::KeepsServerKeys));
+            assert_eq!(outcome.map_err(|broken| broken.verdict), Err(Verdict::Compromised), "{kind:?}");
+        }
     }
 }

@@ -207,9 +207,6 @@ impl Cluster {
         let w = &mut self.unit(number).world;
         w.attempts.done.insert(step.kind());
         match step {
-            Step::MakeRequest { common_name, sans, .. } => {
-                w.host.tls.request = Some(w.with_request(tls::Request::new(&common_name, &sans).unwrap()));
-            }
             Step::RenewClientRequests { make, forget, .. } => {
                 let own = w.host.tls.request.as_mut().unwrap();
                 own.consumers.retain(|tag, _| !forget.contains(tag));
