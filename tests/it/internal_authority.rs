@@ -1,7 +1,5 @@
 //! The internal CA: no relation, and no dependence on any single unit.
 
-mod rotation;
-
 use crate::incidents::assert_as_documented;
 use crate::on_kinds;
 use crate::sim::{Kind, Model, Writer};
@@ -45,8 +43,6 @@ fn certificates_come_from_the_application_itself(kind: Kind) {
     assert_ne!(keys[0], keys[1], "every unit has its own key");
     writer.stop(2500);
     each_application_is_known_by_a_certificate_of_its_own(&model);
-    model.add_units(1).settle(3);
-    rotation::stolen_keys_are_useless_after_rotate_ca(&model);
     model.assert_no_hook_failed();
 }
 

@@ -68,6 +68,7 @@ mod rejections;
 mod replacing;
 mod reporting;
 mod restoring;
+mod rotating;
 mod scaling;
 mod sim;
 mod snapshots;
