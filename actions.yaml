@@ -384,9 +384,10 @@ revoke-client:
 rotate-ca:
   description: |
     Replace the member CA, the client CA and the internal server CA, if there is one, and every key that they have
-    certified. Run this action on the leader, for example after a key was stolen. The members restart one at a time,
-    several times. Related applications get new certificates, and have `ca_change_delay` to load them. Credentials from
-    `package-client-credentials` stop working. The status shows the progress.
+    certified. On etcd 3.4, also request new server keys from a certificate provider. Run this action on the leader while
+    all members are up, for example after a key was stolen. The members restart one at a time, several times. Related
+    applications get new certificates, and named clients need new credentials from `package-client-credentials`; both
+    have `ca_change_delay` to load them. The units are `waiting` until the old keys no longer work.
   params:
     confirm:
       type: boolean

@@ -112,7 +112,7 @@ options:
       How long related applications have to load new files during a CA rotation. The charm first waits this long for the
       applications to load the new CA, and then the members start using it. If the applications also get new client
       certificates, the charm waits this long again before the members stop trusting the old CA. Allow enough time to
-      restart all Kubernetes API servers.
+      restart all Kubernetes API servers. After `rotate-ca` or a switch to another CA, named clients get this time too.
 
       The value is a duration of up to 30 days, such as `90s`, `10m` (minutes) or `2h`; `0` means no wait. The charm
       stops waiting if the old CA is about to expire. It also stops the first wait if an old certificate is about to
