@@ -215,6 +215,10 @@ impl Cluster {
             return;
         }
         self.ledger.theft.steal_server_keys(&leader, self.units.values().map(|unit| &unit.world.host));
+        // Stolen server keys are replaced without a grace period.
+        if leader.rotates_server_key() {
+            self.ledger.packed = None;
+        }
         if self.authority.kind == Kind::Internal {
             let servers = self.units.values().filter_map(|unit| unit.leaf.clone());
             self.ledger.theft.certificates.extend(servers);
