@@ -323,3 +323,6 @@ options:
       drill. Give the ID of a Juju secret granted to this application, or the path of a file that exists on every unit.
       Do not set this option to the key itself. If empty, encrypted backups can be decrypted only by an action whose
       `identity` parameter gives the location of a key.
+
+      While a backup store is configured, the key is copied to each unit's disk for the backup service, in a file that
+      only root can read. If you change or delete a key file, the copy follows by the next `update-status`.

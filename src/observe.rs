@@ -27,7 +27,7 @@ pub use attached_snap::{AttachedSnap, attached_snap};
 pub use catching_up::is_catching_up;
 pub use channel::{offer, with_other_sources};
 pub use contacts::with_contacts;
-pub(crate) use daemons::backup_report;
+pub(crate) use daemons::{backup_report, key_file_at};
 pub use etcd::{fastest, health_now, serves_reads, status_at, status_of, voter_health};
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{Member, patience};
@@ -103,6 +103,8 @@ pub async fn world(
     needs_old_records: fn(&World) -> bool,
 ) -> Result<World> {
     let mut host = host::look().await?;
+    host.daemons.key_file =
+        daemons::key_file(facts.juju.options.as_ref().ok(), host.daemons.backups.as_ref()).await;
     if host.disk.data == Data::Present {
         host.member.roster = place::roster(&host.disk.place).await;
     }

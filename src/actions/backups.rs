@@ -133,7 +133,7 @@ impl Opened<'_> {
     pub async fn keys(&self, identity: &str, tools: &Tools) -> Result<Keys> {
         let given = match KeyPlace::parse(&expanded(identity)).map_err(Error::msg).context("identity")? {
             None => {
-                let keys = Keys::load(self.settings.keys.as_ref());
+                let keys = Keys::load(self.settings.keys_for_action().as_ref());
                 // Unreadable keys are no error here: backups that are not encrypted open without them.
                 if let Err(error) = &keys {
                     tools.progress(&format!("backup_identity: {error:#}")).await;

@@ -113,8 +113,8 @@ async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
 
 async fn missing_keys(world: &World) -> Result<Vec<MissingKey>> {
     let Opened { settings, store } = Opened::for_report(&world.host)?;
-    ensure!(settings.keys.is_some(), "the backup service has no private key");
-    let private_keys = Keys::load(settings.keys.as_ref()).context("backup_identity")?;
+    let given = settings.keys_for_action().context("the backup service has no private key")?;
+    let private_keys = Keys::load(Some(&given)).context("backup_identity")?;
     let reading = tokio::time::timeout(LISTING, async {
         let source = listing::source(&store, &settings.source, Depth::LATEST).await?;
         let manifests = listing::manifests(&store, &source).await?;

@@ -30,7 +30,7 @@ use serde::de::DeserializeOwned;
 
 use super::{access, daemons, inherited, kept, place, service, snapd, storage};
 
-/// Where to install from is not known to this machine, and is filled in later.
+/// The installation source and the key file depend on options, and are filled in later.
 pub(super) async fn look() -> Result<Host> {
     let (snap, unready) = snapd::installed();
     let releases = releases()?;
@@ -101,6 +101,7 @@ pub(super) async fn look() -> Result<Host> {
         member,
         daemons: Daemons {
             backups: daemons::backups().await?,
+            key_file: None,
             waiting_log_s: daemons::waiting_log_s(),
             backups_stopped_s: private(StateFile::BackupsStopped)?,
             monitor: daemons::monitor().await?,

@@ -15,6 +15,7 @@ use etcd_charm_rules::decide::reports::monitoring;
 use etcd_charm_rules::decide::{self, steady};
 use etcd_charm_rules::reason::{Flag, Reason};
 use etcd_charm_rules::world::World;
+use etcd_charm_rules::world::backups::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::remembered;
@@ -81,6 +82,17 @@ pub fn forget() -> std::io::Result<()> {
     files::remove_if_exists(REMEMBERED)
 }
 
+/// Whether the backup service's settings still hold. No hook announces other proxies or a changed key file.
+async fn are_current(settings: &Settings, context: &Context) -> bool {
+    if settings.proxies != context.proxies {
+        return false;
+    }
+    match settings.key_file_path() {
+        Some(path) => observe::key_file_at(path).await.is_copied_into(settings),
+        None => true,
+    }
+}
+
 /// Whether the last status was healthy and everything behind it still holds.
 pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let now_s = clock::now_s();
@@ -88,9 +100,10 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let holds = |last: &LastCheck| last.valid_s.contains(&now_s) && remembered::has_note();
     let Some(last) = LastCheck::read().filter(holds) else { return false };
     let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local()) else { return false };
-    // No hook announces other proxies.
     let settings = look.host.daemons.backups.as_ref().and_then(|service| service.settings.as_ref());
-    if settings.is_some_and(|settings| settings.proxies != context.proxies) {
+    if let Some(settings) = settings
+        && !are_current(settings, context).await
+    {
         return false;
     }
     let voters = steady::voters(&look.host, &look.etcd, now_s);

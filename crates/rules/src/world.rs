@@ -26,6 +26,7 @@ mod host;
 mod inherited;
 mod kept;
 pub mod lifetimes;
+pub mod key_file;
 pub mod limits;
 pub mod links;
 mod members;

@@ -377,7 +377,7 @@ mod long {
             "backup_identity=/root/key",
             &format!("backup_recipients={}", other.trim()),
         ]);
-        await_health(&model, UNIT, "backup_identity: it has no key for backup_recipients");
+        await_health(&model, UNIT, "backup_identity: /root/key has no key for backup_recipients");
         assert!(model.await_backups(UNIT, "  encrypted").contains("PLAIN TEXT"));
         let told = model.failing_action(UNIT, &["verify-backup", &last_plain]);
         assert!(

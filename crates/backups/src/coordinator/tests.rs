@@ -37,6 +37,7 @@ pub fn settings(cluster: ClusterId, era: u32) -> Settings {
         log_window_s: 3600,
         recipients: vec![],
         keys: None,
+        key_file: None,
     }
 }
 

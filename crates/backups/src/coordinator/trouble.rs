@@ -162,7 +162,7 @@ impl Coordinator {
             return Some(self.why_unconfirmed(unconfirmed));
         }
         if let Some(why) = no_key
-            && self.settings.keys.is_some()
+            && (self.settings.keys.is_some() || self.settings.key_file.is_some())
         {
             return Some(Warning::UnusableIdentity(why.to_owned()));
         }

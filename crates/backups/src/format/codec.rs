@@ -4,10 +4,12 @@
 use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
 
-use anyhow::{Context as _, Error, Result, ensure};
+use anyhow::{Context as _, Error, Result, bail, ensure};
 use etcd_charm_ports::host::files;
 use etcd_charm_rules::options::{PRIVATE_KEY, recipient};
+use etcd_charm_rules::relations::object_storage::Secret;
 use etcd_charm_rules::world::backups::PrivateKeys;
+use etcd_charm_rules::world::key_file::KeyFileContent;
 
 use crate::snapshot::compressor::Compressor;
 
@@ -73,6 +75,31 @@ fn why_no_key(text: &str) -> &'static str {
     }
 }
 
+/// The valid private keys in a text that was read from `place`. Fails if there are none.
+fn valid_keys(text: &str, place: &str) -> Result<Vec<String>> {
+    // Keys are ASCII, so UTF-16 only puts zeros between their letters. In a JSON export, `\n` stands right
+    // before a key.
+    let text = text.replace('\0', "").to_ascii_uppercase();
+    let word = |(at, _)| text[at..].split(|c: char| !c.is_ascii_alphanumeric() && c != '-').next();
+    let words = text.match_indices(PRIVATE_KEY).filter_map(word);
+    let keys: Vec<String> = words.filter(|word| pair(word).is_some()).map(str::to_owned).collect();
+    ensure!(!keys.is_empty(), "{place} {}", why_no_key(&text));
+    Ok(keys)
+}
+
+/// Reads only the private keys from a file, so that a mistyped path passes no other secret to the backup service.
+pub fn read_key_file(path: &str) -> KeyFileContent {
+    let bytes = match files::read_named(path) {
+        Ok(Some(bytes)) => bytes,
+        Ok(None) => return KeyFileContent::NoKeys(format!("the file {path} does not exist on this unit")),
+        Err(error) => return KeyFileContent::Unreadable(format!("cannot read {path}: {error}")),
+    };
+    match valid_keys(&String::from_utf8_lossy(&bytes), path) {
+        Ok(keys) => KeyFileContent::Keys(Secret(keys.join("\n"))),
+        Err(error) => KeyFileContent::NoKeys(error.to_string()),
+    }
+}
+
 impl FromIterator<Keys> for Keys {
     fn from_iter<I: IntoIterator<Item = Keys>>(all: I) -> Keys {
         Keys(all.into_iter().flat_map(|keys| keys.0).collect())
@@ -83,27 +110,19 @@ impl Keys {
     /// Reads the private keys from a secret's text or a file, whatever stands around them. Fails if what is given has
     /// no valid key.
     pub fn load(given: Option<&PrivateKeys>) -> Result<Keys> {
-        let (text, place) = match given {
-            None => return Ok(Keys::default()),
-            Some(PrivateKeys::Given(text)) => (text.0.clone(), "the secret"),
-            Some(PrivateKeys::File(path)) => {
-                let bytes = files::read_named(path).with_context(|| format!("cannot read {path}"))?;
-                let bytes = bytes.with_context(|| format!("the file {path} does not exist on this unit"))?;
-                (String::from_utf8_lossy(&bytes).into_owned(), path.as_str())
-            }
-        };
-        Keys::parse(&text, place)
+        match given {
+            None => Ok(Keys::default()),
+            Some(PrivateKeys::Given(text)) => Keys::parse(&text.0, "the secret"),
+            Some(PrivateKeys::File(path)) => match read_key_file(path) {
+                KeyFileContent::Keys(text) => Keys::parse(&text.0, path),
+                KeyFileContent::NoKeys(error) | KeyFileContent::Unreadable(error) => bail!(error),
+            },
+        }
     }
 
     /// Like [`Keys::load`], for a text that was read from `place`.
     pub fn parse(text: &str, place: &str) -> Result<Keys> {
-        // Keys are ASCII, so UTF-16 only puts zeros between their letters. In a JSON export, `\n` stands right
-        // before a key.
-        let text = text.replace('\0', "").to_ascii_uppercase();
-        let word = |(at, _)| text[at..].split(|c: char| !c.is_ascii_alphanumeric() && c != '-').next();
-        let keys: Vec<Pair> = text.match_indices(PRIVATE_KEY).filter_map(word).filter_map(pair).collect();
-        ensure!(!keys.is_empty(), "{place} {}", why_no_key(&text));
-        Ok(Keys(keys))
+        Ok(Keys(valid_keys(text, place)?.iter().filter_map(|key| pair(key)).collect()))
     }
 
     /// Whether one of these keys opens what is encrypted to `recipients`; true if there are no recipients.
@@ -173,5 +192,14 @@ mod tests {
             let told = load(text).err().unwrap().to_string();
             assert!(told.contains(cause) && !told.contains(&private[20..40]), "{told}");
         }
+    }
+
+    #[test]
+    fn only_the_keys_of_a_key_file_are_passed_on() {
+        let key = age::secrecy::ExposeSecret::expose_secret(&age::x25519::Identity::generate().to_string())
+            .to_owned();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), format!("password=hunter2\nkey={key}\n")).unwrap();
+        assert_eq!(read_key_file(file.path().to_str().unwrap()), KeyFileContent::Keys(Secret(key)));
     }
 }

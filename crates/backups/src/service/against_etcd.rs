@@ -92,6 +92,7 @@ impl Stage {
             tiers: Default::default(),
             log_window_s: 3600,
             recipients: vec![key.to_public().to_string()],
+            key_file: None,
             keys: Some(PrivateKeys::Given(Secret(key.to_string().expose_secret().to_owned()))),
         };
         let store = Store::open(&settings.location, &settings.proxies).unwrap();

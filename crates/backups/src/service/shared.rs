@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result, ensure};
 use etcd_charm_ports::etcd::Client;
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::paths::backups::SPOOL;
@@ -141,19 +141,23 @@ impl Shared {
         compactions.revision_to_compare()
     }
 
-    /// Loads the private keys, reading their file anew each time. Fails if new backups are encrypted and none of the
-    /// keys opens them.
+    /// Loads the private keys. Fails if new backups are encrypted and none of the keys opens them.
     pub fn keys(&self) -> Result<Keys> {
-        let recipients = &self.settings.recipients;
-        let keys = match Keys::load(self.settings.keys.as_ref()) {
+        let Settings { recipients, keys, key_file, .. } = &self.settings;
+        let loaded = match key_file.as_ref().and_then(|file| file.error.clone()) {
+            Some(error) => Err(Error::msg(error)),
+            None => Keys::load(keys.as_ref()),
+        };
+        let keys = match loaded {
             Ok(keys) => keys,
             Err(_) if recipients.is_empty() => Keys::default(),
             Err(error) => return Err(error),
         };
         ensure!(
             keys.fit(recipients),
-            "it has no key for backup_recipients, so it cannot decrypt new backups: add a matching private \
-             key"
+            "{} has no key for backup_recipients, so it cannot decrypt new backups: add a matching private \
+             key",
+            self.settings.key_file_path().unwrap_or("it")
         );
         Ok(keys)
     }

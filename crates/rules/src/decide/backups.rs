@@ -54,13 +54,20 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 }
 
 /// The service's settings with the era of this unit's member, which must follow a recovery whatever else is unknown.
+/// The copy of a key file follows that file too.
 fn in_present_era(w: &World) -> Option<Settings> {
     let settings = w.host.daemons.backups.as_ref()?.settings.as_ref()?;
     let is_agreed = w.peers.cluster.cluster == Some(settings.cluster);
     if !is_agreed || recoveries::may_predate_recovery(&w.peers, &w.host) {
         return None;
     }
-    Some(Settings { era: era(w).max(settings.era), ..settings.clone() })
+    Some(with_key_file(w, Settings { era: era(w).max(settings.era), ..settings.clone() }))
+}
+
+fn with_key_file(w: &World, settings: Settings) -> Settings {
+    let Some(file) = &w.host.daemons.key_file else { return settings };
+    let running = w.host.daemons.backups.as_ref().and_then(|service| service.settings.as_ref());
+    file.copied_into(settings, running)
 }
 
 /// How many restores and recoveries the application has been through.
@@ -147,10 +154,9 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         Some(KeyPlace::Secret(id)) => {
             secret(w, id).ok().map(PrivateKeys::of_secret).or_else(|| given_keys(w))
         }
-        Some(KeyPlace::File(path)) => Some(PrivateKeys::File(path.clone())),
-        None => None,
+        Some(KeyPlace::File(_)) | None => None,
     };
-    Ok(Wanted::With(Settings {
+    let settings = Settings {
         source: format!("{}-{model}-{}", w.unit.application(), relation.number()),
         cluster,
         era: era(w),
@@ -164,8 +170,11 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         log_window_s: options.log_window_s,
         recipients: encryption::recipients(w).keys().to_vec(),
         keys,
+        key_file: None,
         certificates: certificates_digest(w),
-    }))
+    };
+    let names_file = matches!(options.identity, Some(KeyPlace::File(_)));
+    Ok(Wanted::With(if names_file { with_key_file(w, settings) } else { settings }))
 }
 
 fn certificates_digest(w: &World) -> String {
@@ -176,8 +185,8 @@ fn certificates_digest(w: &World) -> String {
 
 /// The private keys from a Juju secret that the service has in its current settings.
 fn given_keys(w: &World) -> Option<PrivateKeys> {
-    let keys = w.host.daemons.backups.as_ref()?.settings.as_ref()?.keys.clone();
-    keys.filter(|keys| matches!(keys, PrivateKeys::Given(_)))
+    let settings = w.host.daemons.backups.as_ref()?.settings.as_ref()?;
+    settings.keys_for_action().filter(|keys| matches!(keys, PrivateKeys::Given(_)))
 }
 
 /// The trouble if the secret that `backup_identity` names cannot be read.
@@ -241,6 +250,7 @@ mod tests {
     use crate::decide::rig::worlds::{consumer, settled, three};
     use crate::state::recovery::Phase;
     use crate::world::SecretContent;
+    use crate::world::key_file::{KeyFile, KeyFileContent};
 
     type Change = fn(&mut World);
 
@@ -338,6 +348,38 @@ mod tests {
         settings.keys = Some(PrivateKeys::of_secret(&bag(&[("key", "AGE")])));
         assert_eq!(next(&w), None);
         assert!(note(&w).unwrap().to_string().contains("juju grant-secret secret:k"));
+    }
+
+    /// Runs the rule with this content of the key file, and returns the settings that the service has afterwards.
+    fn after_reading(w: &mut World, content: KeyFileContent) -> Settings {
+        w.host.daemons.key_file = Some(KeyFile { path: "/root/key".into(), content });
+        let step = next(w);
+        let service = w.host.daemons.backups.as_mut().unwrap();
+        if let Some(Next::Do(Step::StartBackupService(settings))) = step {
+            service.settings = Some(*settings);
+        }
+        service.settings.clone().unwrap()
+    }
+
+    #[test]
+    fn the_copy_of_a_key_file_follows_the_file_even_while_the_store_is_unknown() {
+        let changes: [Change; 2] = [|_| {}, |w| w.juju.secrets.clear()];
+        for change in changes {
+            let mut w = running();
+            change(&mut w);
+            w.juju.options.as_mut().unwrap().backups.identity = Some(KeyPlace::File("/root/key".into()));
+            for key in ["first", "second"] {
+                let settings = after_reading(&mut w, KeyFileContent::Keys(Secret(key.into())));
+                assert_eq!(settings.keys, Some(PrivateKeys::Given(Secret(key.into()))));
+                assert_eq!(settings.keys_for_action(), Some(PrivateKeys::File("/root/key".into())));
+            }
+            let settings = after_reading(&mut w, KeyFileContent::Unreadable("I/O error".into()));
+            assert_eq!(settings.keys, Some(PrivateKeys::Given(Secret("second".into()))));
+
+            let settings = after_reading(&mut w, KeyFileContent::NoKeys("it is missing".into()));
+            assert_eq!(settings.keys, None);
+            assert_eq!(settings.key_file.unwrap().error.unwrap(), "it is missing");
+        }
     }
 
     #[test]

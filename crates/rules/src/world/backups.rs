@@ -12,6 +12,7 @@ use crate::reason::{BackupProblem, BackupTrouble};
 use crate::relations::azure::Container;
 use crate::relations::object_storage::Secret;
 use crate::relations::s3::Bucket;
+use crate::world::key_file::KeyOrigin;
 use crate::world::limits::BACKUP_SERVICE_SILENT_S;
 use crate::world::retention::{PendingRetention, Retention};
 
@@ -98,6 +99,9 @@ pub struct Settings {
     pub recipients: Vec<String>,
     /// The private keys for drills, and for restores that name no others.
     pub keys: Option<PrivateKeys>,
+    /// The file from which `keys` were copied, if `backup_identity` names a file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_file: Option<KeyOrigin>,
     /// A digest of the unit's certificates. The sandbox does not hide a key file that was replaced after the service
     /// started, so a new digest restarts the service.
     #[serde(default)]
@@ -105,6 +109,19 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// The path of the file from which the keys were copied.
+    pub fn key_file_path(&self) -> Option<&str> {
+        self.key_file.as_ref().map(|file| file.path.as_str())
+    }
+
+    /// The private keys for an action. An action reads a key file itself, so that a newly copied key works at once.
+    pub fn keys_for_action(&self) -> Option<PrivateKeys> {
+        match self.key_file_path() {
+            Some(path) => Some(PrivateKeys::File(path.to_owned())),
+            None => self.keys.clone(),
+        }
+    }
+
     /// The retention that the options specify.
     pub fn retention(&self) -> Retention {
         Retention { keep: self.keep, tiers: self.tiers, log_window_s: self.log_window_s }
@@ -139,7 +156,7 @@ pub enum Location {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PrivateKeys {
-    /// The content of a Juju secret.
+    /// The content of a Juju secret, or the keys that a hook has read from a file.
     Given(Secret),
     /// A file on this unit.
     File(String),

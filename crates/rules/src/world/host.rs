@@ -7,6 +7,7 @@ use etcd_charm_ports::host::{DaemonState, EtcdctlWrapper, InactiveRevision, Inst
 use etcd_charm_ports::tls::Certificate;
 
 use super::backups::BackupService;
+use super::key_file::KeyFile;
 use super::{
     ConfigFile, Credentials, Data, DataPlace, Deleted, Inherited, InstalledCertificates, Kept, Lifetime,
     Owner, Place, PortTrust, Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready,
@@ -181,6 +182,8 @@ pub struct OwnMember {
 pub struct Daemons {
     /// The backup service, if any of it is there.
     pub backups: Option<BackupService>,
+    /// The file that `backup_identity` names, or else the one from which the service has its keys.
+    pub key_file: Option<KeyFile>,
     /// Since when log that no store has taken has been waiting for the next one (Unix time, in seconds).
     pub waiting_log_s: Option<u64>,
     /// When backups last stopped because their store was removed (Unix time, in seconds).

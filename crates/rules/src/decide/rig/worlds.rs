@@ -199,7 +199,13 @@ fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
             restore: None,
             recovery: None,
         },
-        daemons: Daemons { backups: None, waiting_log_s: None, backups_stopped_s: None, monitor: None },
+        daemons: Daemons {
+            backups: None,
+            key_file: None,
+            waiting_log_s: None,
+            backups_stopped_s: None,
+            monitor: None,
+        },
         inherited: Inherited::default(),
         checks: Checks::default(),
     }

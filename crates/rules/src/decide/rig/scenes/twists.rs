@@ -28,6 +28,7 @@ use crate::step::StepKind;
 use crate::world::backups::BackupService;
 use crate::world::comparison::Divergence;
 use crate::world::consistency::StartupCheck;
+use crate::world::key_file::{KeyFile, KeyFileContent};
 use crate::world::{
     AuthorityReply, ConfigFile, Data, Deleted, KeptCopy, Lifetime, Membership, OwnServer, Peer, Peers, Place,
     Reading, SecretContent, Service, Source, TrackedChannel, Unread, Unready, World,
@@ -61,7 +62,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 43] = [
+pub(super) const TOLD: [Twist; 44] = [
     twist("the other units have rejected a configuration", |w| {
         for peer in w.juju.peers.units.values_mut() {
             peer.record.refused_config = Some(Refusal::new("debug", "it ended"));
@@ -75,6 +76,14 @@ pub(super) const TOLD: [Twist; 43] = [
                 .secrets
                 .insert("secret:a".into(), SecretContent(Reading::Unknown("permission denied".into())));
         }
+    }),
+    twist("backups go to a directory, and their key file is missing", |w| {
+        if let Ok(options) = &mut w.juju.options {
+            options.backups.directory = Some("/srv/backups".into());
+            options.backups.identity = Some(KeyPlace::File("/root/key".into()));
+        }
+        let content = KeyFileContent::NoKeys("the file /root/key does not exist on this unit".into());
+        w.host.daemons.key_file = Some(KeyFile { path: "/root/key".into(), content });
     }),
     twist("the snap has an older and a newer revision", |w| {
         let revision = |number: &str, may_be_newer| InactiveRevision { number: number.into(), may_be_newer };
