@@ -263,8 +263,9 @@ create-backup:
   description: |
     Take a full backup of this unit's member now, write it to the backup store, and verify it by reading it back.
 
-    If a lower `backup_keep`, `backup_retention` or `backup_log_window` has not taken effect yet, the action applies it
-    now. It deletes the expired backups first, so that a full store has space for the new one.
+    A lower `backup_keep`, `backup_retention` or `backup_log_window` keeps its delay of a day. The exception is a
+    `backup_directory` that has no space for this backup: the action then applies the lower setting, retries once, and
+    reports what it deleted in `backup.retention-applied`.
   params:
     accept-loss:
       type: boolean
@@ -274,6 +275,12 @@ create-backup:
         change log, or a failed restore drill. The charm stops reporting them, and backups to the same backup store
         continue. Warning: this also declares this member's data to be the current data, even if the backup store has
         backups from a later restore or quorum recovery.
+    apply-retention:
+      type: boolean
+      default: false
+      description: |
+        Apply a lower `backup_keep`, `backup_retention` or `backup_log_window` now instead of after a day. The expired
+        backups are deleted before the new one is taken, so that a full store has space for it. This cannot be undone.
   additionalProperties: false
 list-backups:
   description: |

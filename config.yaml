@@ -281,7 +281,7 @@ options:
       How many of the newest full backups to keep, from 1 to 5000. The charm also keeps the full backups that
       `backup_log_window` requires. In addition, it keeps the last backup that passed a restore drill (a test restore),
       unless that backup is unencrypted and new backups are encrypted. A lower value takes effect after a day, or when
-      you run `create-backup`.
+      you run `create-backup apply-retention=true`.
   backup_retention:
     type: string
     default: ""
@@ -290,7 +290,8 @@ options:
       `hourly`, `daily`, `weekly`, `monthly` and `yearly`, each with a count of up to 1000. For example, `daily=14`
       keeps the first backup from each of the last 14 days (UTC) that have backups. If an event such as a restore or a
       change of encryption keys occurred on one of those days, the first backup after the event is kept as well. The
-      other tiers work in the same way. Lower counts take effect after a day, or when you run `create-backup`.
+      other tiers work in the same way. Lower counts take effect after a day, or when you run
+      `create-backup apply-retention=true`.
 
       These older backups have no change log. Changing `backup_recipients` does not encrypt or re-encrypt them. If
       empty, no additional backups are kept.
@@ -300,7 +301,8 @@ options:
     description: |
       How long the change log is kept, up to 60 days, such as `30d` or `36h`; `1m` means one minute. Every write to etcd
       reaches the change log in the backup store within 10 seconds, so that you can restore any revision within this
-      window. A shorter window takes effect after a day, or when you run `create-backup`.
+      window. A shorter window takes effect after a day, or when you run
+      `create-backup apply-retention=true`.
 
       `0` disables the change log, and only full backups are taken. The existing log is kept for a day, but recording
       stops immediately, which may leave a permanent gap.

@@ -1,26 +1,20 @@
-//! `create-backup` and `verify-backup`, which do on this unit what the backup service does by itself, and what all
-//! actions on the store share.
+//! What all actions on the backup store share, and `verify-backup`, which runs the backup service's drill on request.
 
+mod create;
 pub(super) mod list;
 
 use std::path::Path;
 
 use anyhow::{Context as _, Error, Result, ensure};
+use etcd_charm_backups::backup::drill;
 use etcd_charm_backups::backup::full::Taker;
-use etcd_charm_backups::backup::{drill, prune};
-use etcd_charm_backups::catalog::listing::{self, Depth};
-use etcd_charm_backups::catalog::{flaws, history};
-use etcd_charm_backups::coordinator::lineage;
 use etcd_charm_backups::format::codec::Keys;
-use etcd_charm_backups::format::names::{ACCEPTED, LOST};
 use etcd_charm_backups::front::Front;
 use etcd_charm_backups::member;
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::rebuild::Rebuild;
 use etcd_charm_backups::restore::target::backup_id;
-use etcd_charm_backups::service::state_file;
 use etcd_charm_backups::store::{Retries, Store};
-use etcd_charm_backups::time::Timestamp;
 use etcd_charm_ports::etcd::Client;
 use etcd_charm_ports::host;
 use etcd_charm_ports::host::directory::ScratchDir;
@@ -31,10 +25,11 @@ use etcd_charm_rules::world::Host;
 use etcd_charm_rules::world::backups::{PrivateKeys, Settings};
 use serde::{Deserialize, Serialize};
 
-use super::call::Call;
+pub(crate) use self::create::Create;
+pub(super) use self::create::create;
 use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
-use crate::act::{await_backup_report, tell_service};
+use crate::act::tell_service;
 
 /// The remedy for a unit that has no store.
 pub(super) const NO_STORE: &str =
@@ -97,38 +92,6 @@ impl Opened<'_> {
         }
     }
 
-    /// Frees the space that a full store needs for a new backup. A failure must not prevent that backup.
-    async fn apply_retention(&self, client: &Client, tools: &Tools) {
-        tools.progress("applying the retention options").await;
-        let pruning = prune::without_delay(&self.store, self.settings, Path::new(backups::WORK), client);
-        if let Err(error) = telling(Box::pin(pruning), self.store.progress(), tools).await {
-            tools.progress(&format!("cannot delete old backups yet: {error:#}")).await;
-        }
-    }
-
-    /// Marks in the store that the operator accepts all holes and failed drills, and the loss of all backups, so that
-    /// they are no longer reported. Returns the flaws that are newly accepted, in words.
-    async fn accept_loss(&self) -> Result<Vec<String>> {
-        let source = listing::source(&self.store, &self.settings.source, Depth::All).await?;
-        let histories = history::all(&source);
-        let first = state_file::read(Path::new(backups::WORK)).first_landmark();
-        for after in flaws::accepted(&histories).into_iter().filter(|after| !source.accepted.contains(after))
-        {
-            self.store
-                .writer(self.settings)
-                .put(&source.path(&format!("{ACCEPTED}{after}")), Vec::new())
-                .await?;
-        }
-        let new = flaws::since(&histories, first, Timestamp::ZERO)
-            .into_iter()
-            .filter(|flaw| !source.accepted.contains(&flaw.after));
-        let accepted = new.map(|flaw| flaw.to_string()).collect();
-        if source.is_lost {
-            self.store.writer(self.settings).delete(&source.path(LOST)).await?;
-        }
-        Ok(accepted)
-    }
-
     /// The private keys that the parameter `identity` names, or else those of the option `backup_identity`.
     pub async fn keys(&self, identity: &str, tools: &Tools) -> Result<Keys> {
         let given = match KeyPlace::parse(&expanded(identity)).map_err(Error::msg).context("identity")? {
@@ -171,53 +134,6 @@ fn check_era(host: &Host) -> Result<()> {
 pub(super) fn scratch_dir() -> Result<ScratchDir> {
     let path = Path::new(backups::WORK).join("action");
     ScratchDir::open(&path).with_context(|| format!("cannot create {}", path.display()))
-}
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) struct Create {
-    accept_loss: bool,
-}
-
-pub(super) async fn create(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Report> {
-    let tools = call.tools;
-    check_era(host)?;
-    let opened = Opened::of(host)?;
-    let scratch_dir = scratch_dir()?;
-    let progress = Progress::default();
-    let source = listing::source(&opened.store, &opened.settings.source, Depth::LATEST).await?;
-    let is_missing = state_file::read(Path::new(backups::WORK)).misses_backups(opened.settings, &source);
-    ensure!(parameters.accept_loss || !is_missing, "{}", lineage::MISSING);
-    let client = opened.client().await?;
-    let applies_retention = prune::is_delayed(opened.settings, Path::new(backups::WORK), &source);
-    if applies_retention {
-        opened.apply_retention(&client, tools).await;
-    }
-    let taker = Taker {
-        accepts_loss: parameters.accept_loss,
-        applies_retention,
-        ..opened.taker(&client, &scratch_dir, &progress)
-    };
-    let full = telling(Box::pin(taker.take()), &progress, tools).await?;
-    let mut accepted = if parameters.accept_loss { opened.accept_loss().await? } else { Vec::new() };
-    if parameters.accept_loss && (is_missing || source.is_lost) {
-        accepted.push("the loss of all earlier backups".to_owned());
-    }
-    tell_service();
-    let report = host.daemons.backups.as_ref().and_then(|service| service.report.as_ref());
-    if report.is_some_and(|report| report.pending_retention.is_some()) {
-        await_backup_report(|report| report.pending_retention.is_none()).await;
-        call.tell_what_stands_now().await;
-    }
-    let all = [
-        ("id", full.id.to_string()),
-        ("revision", full.id.revision.to_string()),
-        ("object", source.path(&full.object())),
-        ("size-bytes", full.bytes.unwrap_or(0).to_string()),
-        ("encrypted", full.is_encrypted.to_string()),
-    ];
-    let accepted = Some(("accepted", accepted.join("; "))).filter(|(_, words)| !words.is_empty());
-    Ok(Report::of(grouped("backup", all.into_iter().chain(accepted))))
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

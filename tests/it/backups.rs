@@ -78,7 +78,7 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
 
     // The new application goes on in its own folder, and leaves the old one's alone.
     model.configure("backup_keep=1").settle(1);
-    model.run_action("etcd/0", &["create-backup"]);
+    model.run_action("etcd/0", &["create-backup", "apply-retention=true"]);
     let revision = put(&model, "later 4");
     let now = model.await_backups("etcd/0", &format!("to {revision},"));
     let old = |listed: &str| listed.split_once(&format!("source {source}\n")).unwrap().1.to_owned();

@@ -10,12 +10,13 @@
 //! - `recording` and `uploads`: what does the recorder record, and what of that goes to the store?
 //! - `lagging_member`: how does a unit whose member falls behind let another one take over?
 //! - `jobs`: who does the long work, and when?
-//! - `pruning` and `retention_delay`: what is deleted, and when?
+//! - `pruning`, `retention_delay` and `early_cut`: what is deleted, and when?
 //! - `previous_stores`: have the backups followed a move to another store?
 //! - `trouble` and `report`: how healthy are the backups?
 
 pub(crate) mod clocks;
 mod divergence;
+pub mod early_cut;
 mod findings;
 mod jobs;
 mod lag;
@@ -23,7 +24,7 @@ mod lagging_member;
 pub mod lineage;
 mod listing_schedule;
 mod previous_stores;
-pub(crate) mod pruning;
+mod pruning;
 mod recording;
 mod report;
 mod retention_delay;

@@ -8,7 +8,8 @@ use etcd_charm_ports::host::disk;
 use etcd_charm_ports::paths::{DATA, STORAGE_DATA};
 use etcd_charm_rules::world::room::for_member;
 
-pub(crate) const LOWER_RETENTION: &str = "lower backup_keep, backup_log_window and backup_retention, then run create-backup, which deletes old backups first";
+pub(crate) const LOWER_RETENTION: &str =
+    "lower backup_keep, backup_log_window and backup_retention, then run create-backup apply-retention=true";
 
 /// Fails unless this many bytes can be written to the directory, and, on a machine with a member, its WAL could still
 /// grow beside them.

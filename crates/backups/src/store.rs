@@ -60,6 +60,11 @@ const NO_STORE: [&str; 2] = ["NoSuchBucket", "ContainerNotFound"];
 #[error("there is no such object")]
 pub(super) struct Missing;
 
+/// The error for a directory that lacks space for an object. A lack of scratch space is a different error.
+#[derive(Debug, thiserror::Error)]
+#[error("{0:#}")]
+pub struct StoreFull(Error);
+
 #[derive(Debug, thiserror::Error)]
 #[error("no response within {} s", _0.as_secs())]
 struct TimedOut(Duration);
@@ -90,7 +95,7 @@ impl CallFailed {
 }
 
 /// Whether the store has answered a call with an error, as it does for a locked object.
-pub(crate) fn is_refusal(error: &Error) -> bool {
+pub fn is_refusal(error: &Error) -> bool {
     error.downcast_ref::<CallFailed>().is_some_and(|failed| failed.is_refusal)
 }
 

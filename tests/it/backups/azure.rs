@@ -122,7 +122,7 @@ mod long {
         model.run_action(UNIT, &["verify-backup"]);
         model.await_backups(UNIT, &ids[1]);
         model.configure("backup_keep=1").configure("backup_log_window=0").wait_all_idle();
-        model.run_action(UNIT, &["create-backup"]);
+        model.run_action(UNIT, &["create-backup", "apply-retention=true"]);
         wait_until("an old backup to go", || !model.await_backups(UNIT, &ids[2]).contains(&ids[1]));
     }
 }

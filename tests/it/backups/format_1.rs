@@ -21,7 +21,7 @@ fn a_store_of_the_last_release_stays_whole_and_restorable_beside_new_backups() {
     let model = with_share(&["backup_keep=1"]);
     let own = text(&model.run_action(UNIT, &["list-backups"])["source"]).to_owned();
     model.run(&["scp", &format!("{PROJECT}/tests/it/backups/store-1.tar.gz"), &format!("{UNIT}:/root/")]);
-    // Its objects join this application's. `create-backup` then deletes what has expired.
+    // Its objects join this application's. `create-backup apply-retention=true` then deletes what has expired.
     model.shell(
         UNIT,
         &format!("cd /root; tar -xf store-1.tar.gz; cp -r store/*/* /srv/b/{own}/; cp -r store/* /srv/b/"),
@@ -38,7 +38,7 @@ fn a_store_of_the_last_release_stays_whole_and_restorable_beside_new_backups() {
         &format!("backup_recipients={}", recipient.trim()),
     ]);
     wait_for_a_drill(&model);
-    model.run_action(UNIT, &["create-backup"]);
+    model.run_action(UNIT, &["create-backup", "apply-retention=true"]);
     assert_eq!(model.shell(UNIT, &objects), before);
 
     for (value, revision, time) in STATES {

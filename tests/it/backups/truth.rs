@@ -165,12 +165,49 @@ fn a_tier_keeps_the_first_backup_of_its_period(model: &Model) {
     ]);
     model.wait_for(UNIT, Active, "to cancel: juju config etcd backup_log_window=7d backup_keep=28");
     let count = || model.await_backups(UNIT, "  encrypted").matches("    backup ").count();
-    assert!(count() > 4);
-    model.run_action(UNIT, &["create-backup"]);
+    let before = count();
+    assert!(before > 4);
+    let routine = model.run_action(UNIT, &["create-backup", "accept-loss=true"]);
+    assert!(routine["backup"]["retention-applied"].is_null(), "{routine}");
+    assert_eq!(count(), before + 1);
+    model.check(UNIT).wait_for(UNIT, Active, "to cancel: ");
+
+    let applied = model.run_action(UNIT, &["create-backup", "apply-retention=true"]);
+    let cut = text(&applied["backup"]["retention-applied"]);
+    assert!(cut.starts_with("backup_keep=1 ") && cut.contains("as requested; deleted "), "{cut}");
     assert!(!model.status().to_string().contains("to cancel"));
     // The first encrypted backup stays too, and another one if a year has just begun.
     wait_until("old backups to go", || count() <= 4);
     assert!(checked(model, UNIT, &[&format!("backup-id={first}")]).is_ok());
+}
+
+/// Both disks are smaller than the reserve that the charm keeps free, so they refuse every backup.
+fn only_a_full_store_ends_the_delay_of_a_lower_retention(model: &Model) {
+    model.shell(UNIT, "head -c 1000000 /dev/urandom | bash -lc 'etcdctl put large'");
+    for _ in 0..5 {
+        model.run_action(UNIT, &["create-backup"]);
+    }
+    model.run_action(UNIT, &["verify-backup"]);
+    model.run(&["config", "etcd", "backup_keep=1", "backup_log_window=0"]);
+    model.wait_for(UNIT, Active, "to cancel: ");
+    let count = || model.await_backups(UNIT, "    backup ").matches("    backup ").count();
+    let before = count();
+
+    let scratch = "/var/lib/etcd-charm/backups/work";
+    model.shell(UNIT, &format!("cp -a {scratch} /root/work; mount -t tmpfs -o size=8m full {scratch}"));
+    model.shell(UNIT, &format!("cp -a /root/work/. {scratch}"));
+    let (results, failure) = model.action(UNIT, &["create-backup"]);
+    assert!(failure.unwrap().contains("enlarge that disk"));
+    assert!(results["backup"].is_null(), "{results}");
+    model.shell(UNIT, &format!("umount -l {scratch}"));
+    assert_eq!(count(), before);
+
+    model.shell(UNIT, "mount -o remount,size=64m /srv/b");
+    let (results, failure) = model.action(UNIT, &["create-backup"]);
+    let cut = text(&results["backup"]["retention-applied"]);
+    assert!(cut.contains("because the store was full; deleted "), "{cut}");
+    assert!(failure.unwrap().contains("free some space"));
+    assert!(count() < before);
 }
 
 fn the_log_waits_through_a_restart_a_compaction_and_the_removal_of_the_store(model: &Model) {
@@ -356,6 +393,11 @@ mod long {
         a_full_backup_follows_a_change_of_users(&model);
         a_tier_keeps_the_first_backup_of_its_period(&model);
         model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn a_backup_deletes_early_only_if_the_store_is_full() {
+        only_a_full_store_ends_the_delay_of_a_lower_retention(&with_share(&[]));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use etcd_charm_ports::etcd::Client;
 use etcd_charm_rules::options::Tiers;
 use etcd_charm_rules::world::backups::Settings;
@@ -11,33 +11,52 @@ use crate::catalog::deletion::{self, Deleter, Pruning};
 use crate::catalog::listing::{self, Depth};
 use crate::catalog::retention::Expired;
 use crate::catalog::{Manifests, Source};
-use crate::coordinator::lineage::Lineage;
-use crate::coordinator::pruning::policy;
+use crate::coordinator::early_cut::Attempt;
 use crate::format::names::Expiry;
 use crate::member;
 use crate::service::state_file;
 use crate::store::{Store, Writer};
 
-/// Whether the service with its state in `work` keeps more than the options specify.
-pub fn is_delayed(settings: &Settings, work: &Path, source: &Source) -> bool {
-    state_file::resumed(work, settings).delays_pruning(source, state_file::time(work))
+/// Whether `create-backup` applies a lower retention before this attempt. `work` has the service's saved state.
+pub fn cuts_early(attempt: Attempt, settings: &Settings, work: &Path, source: &Source) -> bool {
+    state_file::resumed(work, settings).cuts_early(attempt, source, state_file::time(work))
+}
+
+/// What an early cut has deleted.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Deleted {
+    pub full_backups: u64,
+    /// The last revision of the deleted part of the change log.
+    pub log_until: Option<i64>,
 }
 
 /// Deletes what the options do not keep, without waiting for the end of a lower retention's delay.
-pub async fn without_delay(store: &Store, settings: &Settings, work: &Path, client: &Client) -> Result<()> {
+pub async fn without_delay(
+    store: &Store,
+    settings: &Settings,
+    work: &Path,
+    client: &Client,
+) -> Result<Deleted> {
     let source = listing::folded(store, &settings.source, Depth::All).await?;
+    let mut deleted = Deleted::default();
     if source.timelines.is_empty() {
-        return Ok(());
+        return Ok(deleted);
     }
     let manifests = manifests_for(settings.tiers, store, &source).await?;
     let saved = state_file::resumed(work, settings);
     let lineage = member::lineage(client, &source, settings, saved.era(settings)).await?;
-    ensure!(
-        matches!(lineage, Lineage::Proved | Lineage::Unknown) && !saved.misses_backups(settings, &source),
-        "the store has no backup of the cluster's current history"
-    );
-    let policy = policy(settings.retention(), settings, &saved, state_file::time(work).earliest);
-    carry_out(store, settings, &source, &Pruning::of(&source, &manifests, policy)).await
+    let pruning = saved.early_cut(settings, &source, &manifests, lineage, state_file::time(work))?;
+    carry_out(store, settings, &source, &pruning).await?;
+    for expired in &pruning.expired {
+        match expired {
+            Expired::Full(_) => deleted.full_backups += 1,
+            Expired::Segment(segment) => {
+                deleted.log_until = deleted.log_until.max(Some(segment.last.revision))
+            }
+            Expired::Origin(_) | Expired::Drill(_) | Expired::Member(_) | Expired::Expiry(_) => {}
+        }
+    }
+    Ok(deleted)
 }
 
 /// The manifests that pruning needs. Only tiers depend on them.
@@ -67,7 +86,7 @@ struct OwnFolder<'a> {
 
 impl Deleter for OwnFolder<'_> {
     async fn mark(&self, expiry: Expiry) -> Result<()> {
-        self.writer.put(&self.source.path(&expiry.to_string()), Vec::new()).await
+        self.writer.put_expiry_mark(&self.source.path(&expiry.to_string())).await
     }
 
     async fn delete(&self, expired: Expired) -> Result<()> {

@@ -11,7 +11,7 @@ use crate::catalog::{Manifests, Source};
 use crate::time::Timestamp;
 
 /// What must stay under this retention. `now` is the earliest that the true time can be.
-pub(crate) fn policy(
+pub(super) fn policy(
     retention: Retention,
     settings: &Settings,
     saved: &SavedState,

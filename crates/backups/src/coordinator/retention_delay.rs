@@ -2,7 +2,8 @@
 //!
 //! Each unit measures the day in its own service time, which neither a restart nor a wrong clock can advance. A new unit
 //! does not know the earlier options, so it deletes nothing on its first day if the store had backups before it.
-//! `create-backup` ends the delay on all units that share the store, by naming the retention in its manifest.
+//! An early cut by `create-backup` ends the delay on all units that share the store, because the backup's manifest
+//! names the retention.
 
 use std::time::Duration;
 

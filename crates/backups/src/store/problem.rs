@@ -5,7 +5,7 @@ use etcd_charm_ports::host::disk::NoSpace;
 use etcd_charm_rules::reason::BackupProblem;
 
 use super::transport::Misconfiguration;
-use super::{CallFailed, NO_STORE, NoDirectory, TimedOut};
+use super::{CallFailed, NO_STORE, NoDirectory, StoreFull, TimedOut};
 
 /// The codes with which S3 and Azure reject credentials.
 const WRONG_CREDENTIALS: [&str; 5] =
@@ -13,7 +13,7 @@ const WRONG_CREDENTIALS: [&str; 5] =
 
 /// The kind of this error, if it comes from a store or from a lack of disk space.
 pub(crate) fn problem_of(error: &Error) -> Option<BackupProblem> {
-    if error.is::<NoSpace>() {
+    if error.is::<NoSpace>() || error.is::<StoreFull>() {
         return Some(BackupProblem::DiskFull);
     }
     if error.is::<NoDirectory>() {

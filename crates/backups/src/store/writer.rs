@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use etcd_charm_ports::host::disk::NoSpace;
 use etcd_charm_ports::host::files;
 use etcd_charm_rules::world::backups::Settings;
 use futures_util::stream::FuturesUnordered;
@@ -15,7 +16,7 @@ use futures_util::{TryFutureExt as _, TryStreamExt as _};
 use object_store::{MultipartUpload, ObjectStoreExt as _};
 
 use super::tail::Stamp;
-use super::{Missing, PAGE, PART, Store, directory, entries, is_refusal};
+use super::{Missing, PAGE, PART, Store, StoreFull, directory, entries, is_refusal};
 use crate::room;
 
 /// With one part at a time, this process and the store would wait for each other's checksums.
@@ -63,18 +64,39 @@ impl Writer<'_> {
         Ok(self.in_directory(|directory, _| Ok(room::is_mounted(&directory))).await? == Some(false))
     }
 
-    /// Fails if the store is a directory that lacks this application's folder, or room for this many bytes.
-    async fn prepare(&self, bytes: u64) -> Result<()> {
-        let quota_bytes = self.settings.quota_bytes;
-        let check = move |directory: PathBuf, own: PathBuf| {
+    /// Fails if the store is a directory that lacks this application's folder.
+    async fn check_folder(&self) -> Result<()> {
+        let check = |_, own: PathBuf| {
             ensure!(own.is_dir(), "{} no longer exists: mount its directory", own.display());
-            room::check_for_good(&directory, bytes, quota_bytes)
+            Ok(())
         };
         self.in_directory(check).await.map(drop)
     }
 
+    /// Fails if the store is a directory that lacks this application's folder, or room for this many bytes.
+    async fn prepare(&self, bytes: u64) -> Result<()> {
+        self.check_folder().await?;
+        let quota_bytes = self.settings.quota_bytes;
+        let check = move |directory: PathBuf, _| room::check_for_good(&directory, bytes, quota_bytes);
+        match self.in_directory(check).await {
+            Err(error) if error.is::<NoSpace>() => Err(StoreFull(error).into()),
+            checked => checked.map(drop),
+        }
+    }
+
     pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
         self.prepare(bytes.len() as u64).await?;
+        self.write(name, bytes).await
+    }
+
+    /// Writes the empty object that explains a deletion. It may use the reserve of a full disk, because the deleted
+    /// change log would otherwise be reported as lost.
+    pub(crate) async fn put_expiry_mark(&self, name: &str) -> Result<()> {
+        self.check_folder().await?;
+        self.write(name, Vec::new()).await
+    }
+
+    async fn write(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
         let put = self.store.ask(self.store.objects.put(&self.store.path(name), bytes.clone().into())).await;
         let put = unless_stored(put.map(drop), self.has(name, &bytes[..])).await;
         put.with_context(|| format!("cannot write {name}"))

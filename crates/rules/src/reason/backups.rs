@@ -56,12 +56,12 @@ reasons! {
         at: String = "2026-03-15 09:30 UTC",
         cancel: String = "juju config etcd backup_log_window=7d"
     }
-        Active: "{effects} at {at}, or by the next create-backup; to cancel: {cancel}",
+        Active: "{effects} at {at}; to cancel: {cancel}",
         short: "{effects}" | "old backups will be deleted",
         meaning: "`backup_keep`, `backup_retention` or `backup_log_window` was lowered. The earlier setting \
             applies for another day, in case the change was a mistake.",
         remedy: "If you did not mean the change, run the command in the status. Otherwise wait, or run \
-            `create-backup` to apply the change now.";
+            `create-backup apply-retention=true` to apply the change now.";
     NoRecipients { period: String = "until encryption ends at 2026-03-15 09:30 UTC" }
         Active: "backup_recipients is empty, so its last keys stay in use {period}: set it again, or set it to none",
         short: "backup_recipients is empty",

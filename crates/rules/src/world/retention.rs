@@ -35,6 +35,12 @@ impl Retention {
         }
     }
 
+    /// The three options with their values, as arguments for `juju config`.
+    pub fn as_options(self) -> String {
+        let window = times::exact_as_option(self.log_window_s);
+        format!("backup_keep={} backup_retention={} backup_log_window={window}", self.keep, self.tiers)
+    }
+
     /// Whether this retention keeps everything that `other` keeps.
     pub fn covers(self, other: Retention) -> bool {
         self.union(other) == self

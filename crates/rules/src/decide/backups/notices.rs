@@ -102,7 +102,7 @@ mod tests {
         assert_eq!(
             warning(BackupReport { pending_retention: Some(pending), ..BackupReport::default() }),
             "backups: the change log will be cut to 1 minute, backup_keep will be cut to 1 backup, monthly \
-             backups will be cut from 12 to 0 at 1970-01-02 01:00 UTC, or by the next create-backup; to cancel: \
+             backups will be cut from 12 to 0 at 1970-01-02 01:00 UTC; to cancel: \
              juju config etcd backup_log_window=36h backup_keep=28 backup_retention=daily=14,monthly=12"
         );
     }
