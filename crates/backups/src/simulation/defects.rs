@@ -6,7 +6,7 @@ use etcd_charm_rules::options::Tiers;
 use strum::IntoEnumIterator as _;
 
 use super::faults::Fault::{self, *};
-use super::faults::Slip::NoRecipients;
+use super::faults::Slip::{KeepOne, NoRecipients};
 use super::faults::{busy, idle};
 use super::oracle::Lie;
 use super::regressions::OLD_MAJORITY_RECORDS;
@@ -33,6 +33,8 @@ pub enum Defect {
     RetentionKeepsOnlyOne,
     /// Retention keeps enough full backups, but none of the living cluster.
     RetentionDeletesTheLiving,
+    /// A plain `create-backup` applies a lower retention at once.
+    RoutineBackupCutsEarly,
     TierIsOneShort,
     /// Of the first day only the first backup stays, whatever follows it.
     TiersKeepOnlyTheFirst,
@@ -82,6 +84,10 @@ impl Trap {
             Defect::RetentionShortensTheWindow => Trap::new(Lie::Deleted, ONE_UNIT, &day),
             Defect::RetentionKeepsOnlyOne => Trap::new(Lie::Deleted, without_log, &day),
             Defect::RetentionDeletesTheLiving => Trap::new(Lie::Deleted, without_log, &restored),
+            Defect::RoutineBackupCutsEarly => {
+                let faults = [&day[..], &[Slip(KeepOne), busy(5), CreateBackup(0), busy(5)]].concat();
+                Trap::new(Lie::Deleted, without_log, &faults)
+            }
             Defect::TierIsOneShort => {
                 let daily =
                     Deployment { units: 3, keep: 1, tiers: Tiers { daily: 3, ..Tiers::NONE }, ..without_log };

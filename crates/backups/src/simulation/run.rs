@@ -123,8 +123,8 @@ impl Run {
             self.tell(unit);
         }
         let supervision = if is_on { self.stage.machines[unit].service } else { Supervision::Stopped };
-        if let Some(round) = self.services[unit].turn(&mut self.stage, supervision != Supervision::Stopped) {
-            self.judge_pruning(unit, &round);
+        for round in self.services[unit].turn(&mut self.stage, supervision != Supervision::Stopped) {
+            self.judge_pruning(unit, round);
         }
         if supervision != Supervision::Runs {
             self.services[unit].kill();
@@ -142,22 +142,21 @@ impl Run {
         }
     }
 
-    fn judge_pruning(&mut self, unit: usize, round: &Round) {
-        let before = &round.before;
+    fn judge_pruning(&mut self, unit: usize, mut round: Round) {
         let stage = &mut self.stage;
         let shelf = stage.shelf_of(unit);
         if stage.has(Defect::RetentionDeletesTheLiving) && stage.etcd.living().era > 0 {
-            stage.shelves[shelf] = before.clone();
-            for backup in before.backups().filter(|backup| stage.etcd.is_living(backup.state)) {
+            stage.shelves[shelf] = round.before.clone();
+            for backup in round.before.backups().filter(|backup| stage.etcd.is_living(backup.state)) {
                 stage.shelves[shelf].delete(Expired::Full(backup.full));
             }
+            round.after = stage.shelves[shelf].clone();
         }
-        let after = &stage.shelves[shelf];
         if self.mode == Mode::Narrated {
-            println!("unit {unit} prunes:\n{before}{after}");
+            println!("unit {unit} prunes:\n{}{}", round.before, round.after);
         }
-        self.oracle.check_retention(stage, before, after);
-        self.oracle.check_leftovers(stage, round, after);
+        self.oracle.check_retention(stage, &round);
+        self.oracle.check_leftovers(stage, &round);
     }
 
     fn suffer(&mut self, fault: Fault) {

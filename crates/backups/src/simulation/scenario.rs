@@ -79,8 +79,8 @@ fn draw_episode(random: &mut Rng, units: usize, count: usize) -> Vec<Fault> {
     faults
 }
 
-/// Draws a slip that lasts for three scheduled backups, while units restart, are replaced and change roles. The day
-/// after its correction shows that the slip has no delayed effect.
+/// Draws a slip that lasts for three scheduled backups, while units restart, are replaced and change roles, and a
+/// nightly job runs `create-backup`. The day after its correction shows that the slip has no delayed effect.
 fn draw_slip(random: &mut Rng, units: usize) -> Vec<Fault> {
     let mut faults = vec![Fault::Slip(random.choice(Slip::iter()).unwrap())];
     for _ in 0..3 {
@@ -93,7 +93,11 @@ fn draw_slip(random: &mut Rng, units: usize) -> Vec<Fault> {
             Fault::FillStores,
             Fault::Slip(random.choice(Slip::iter()).unwrap()),
         ];
-        faults.extend([random.choice(disturbances).unwrap(), faults::busy(15), Fault::Hours(7)]);
+        faults.extend([random.choice(disturbances).unwrap(), faults::busy(15)]);
+        if random.bool() {
+            faults.push(Fault::CreateBackup(random.usize(..units)));
+        }
+        faults.push(Fault::Hours(7));
     }
     faults.extend([Fault::Calm, Fault::Hours(25)]);
     faults

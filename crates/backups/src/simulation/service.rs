@@ -10,13 +10,14 @@ use std::fmt;
 
 use etcd_charm_rules::world::backups::{BackupReport, BackupService};
 
-pub use self::pruner::Round;
-use self::turn::Turn;
+pub use self::pruner::{Pruner, Round};
+use self::turn::{Placed, Turn};
 use super::cluster::State;
 use super::shelf::Entry;
 use super::stage::Stage;
 use crate::catalog::Source;
 use crate::coordinator::clocks::ClockReading;
+use crate::coordinator::early_cut::Attempt;
 use crate::coordinator::saved_state::SavedState;
 use crate::coordinator::trouble::{Trouble, Warning};
 use crate::coordinator::{Coordinator, ListingStart};
@@ -122,6 +123,8 @@ pub struct Service {
     process: Option<Process>,
     /// That of `create-backup`.
     action: Option<Snapshot>,
+    /// `create-backup` has started, and has not yet decided about an early cut.
+    is_action_new: bool,
 }
 
 impl fmt::Display for Service {
@@ -168,17 +171,24 @@ impl Service {
         let now = read_clock(stage, self.unit);
         let at = self.disk.saved.time(&stage.boot(self.unit), now).latest;
         self.action = snapshot(stage, self.unit, at, accepts_loss);
+        self.is_action_new = self.action.is_some();
     }
 
-    /// `runs`: the service does, and not only an action. Returns its round of pruning, if something had expired.
-    pub fn turn(&mut self, stage: &mut Stage, runs: bool) -> Option<Round> {
+    /// `runs`: the service does, and not only an action. Returns the rounds of pruning in which something had expired.
+    pub fn turn(&mut self, stage: &mut Stage, runs: bool) -> Vec<Round> {
         let unit = self.unit;
         let at = stage.shelf_of(self.unit);
         let mut shelf = std::mem::take(&mut stage.shelves[at]);
         let random = stage.random.fork();
         let mut turn = Turn { stage, unit, shelf: &mut shelf, disk: &mut self.disk, random };
-        turn.place(&mut self.action);
-        let mut round = None;
+        let mut rounds = Vec::new();
+        if std::mem::take(&mut self.is_action_new) {
+            rounds.extend(turn.cut_early(Attempt::Routine));
+        }
+        if turn.place(&mut self.action) == Placed::StoreFull {
+            // The retry fails too, because a simulated store stays full until it is healed.
+            rounds.extend(turn.cut_early(Attempt::AfterFullStore));
+        }
         if runs {
             let process = self.process.get_or_insert_with(|| turn.start());
             process.coordinator.tick(turn.now());
@@ -187,7 +197,7 @@ impl Service {
             turn.record(process);
             turn.upload(process);
             turn.jobs(process);
-            round = turn.prune(process);
+            rounds.extend(turn.prune(process));
             process.turns += 1;
             if process.turns % 3 == 1 {
                 turn.save(process);
@@ -203,7 +213,7 @@ impl Service {
             self.reported_skew_ms = stage.machines[unit].skew_ms;
         }
         stage.shelves[at] = shelf;
-        round
+        rounds
     }
 }
 

@@ -1,6 +1,7 @@
 //! Judges what a service has deleted.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::verdicts::{Excuse, Lie, Verdict};
 use super::{DOUBT, Oracle};
@@ -9,19 +10,23 @@ use crate::catalog::retention::Expired;
 use crate::coordinator::trouble::{Trouble, Warning};
 use crate::simulation::cluster::{Etcd, State};
 use crate::simulation::product;
-use crate::simulation::service::{Round, Service};
+use crate::simulation::service::{Pruner, Round, Service};
 use crate::simulation::shelf::Shelf;
 use crate::simulation::stage::Stage;
 
 impl Oracle {
-    /// Called after a service has deleted something.
-    pub fn check_retention(&mut self, stage: &Stage, before: &Shelf, after: &Shelf) {
+    /// Called after a service or `create-backup` has deleted something.
+    pub fn check_retention(&mut self, stage: &Stage, round: &Round) {
         let Stage { etcd, now, .. } = stage;
-        if self.promised.has_log() {
-            self.check_window(stage, before, after);
+        let Round { before, after, .. } = round;
+        // Only a full store lets an action apply the present options early, whether they were meant or not.
+        let may_cut_early = round.pruner == Pruner::CreateBackup && stage.store_rules.is_full;
+        let promised = if may_cut_early { stage.options } else { self.promised };
+        if promised.has_log() {
+            self.check_window(stage, promised.window.min(self.promised.window), before, after);
         }
-        self.check_tiers(stage, before, after);
-        let has_enough = after.fulls().count() >= self.promised.keep.min(before.fulls().count());
+        self.check_tiers(stage, promised.tiers, before, after);
+        let has_enough = after.fulls().count() >= promised.keep.min(before.fulls().count());
         self.verdicts.demand(Lie::Deleted, has_enough, || format!("at {now} too few full backups are left"));
         self.verdicts.demand(Lie::Deleted, last_living(etcd, after) == last_living(etcd, before), || {
             format!("at {now} the living cluster's last full backup is gone, of\n{before}")
@@ -32,7 +37,8 @@ impl Oracle {
     }
 
     /// A round in which every call is answered leaves only what is locked.
-    pub fn check_leftovers(&mut self, stage: &Stage, round: &Round, after: &Shelf) {
+    pub fn check_leftovers(&mut self, stage: &Stage, round: &Round) {
+        let after = &round.after;
         let Stage { store_rules, now, .. } = stage;
         if store_rules.loses_answers {
             return;
@@ -76,12 +82,12 @@ impl Oracle {
         }
     }
 
-    fn check_window(&mut self, stage: &Stage, before: &Shelf, after: &Shelf) {
+    fn check_window(&mut self, stage: &Stage, window: Duration, before: &Shelf, after: &Shelf) {
         let Stage { etcd, now, .. } = stage;
         let left: BTreeSet<State> = product::list(stage, after).states().collect();
         let gone: BTreeSet<State> =
             product::list(stage, before).states().filter(|it| !left.contains(it)).collect();
-        let start = *now - self.promised.window + DOUBT;
+        let start = *now - window + DOUBT;
         // No service can have seen a state that a cluster was set back to before it moved on.
         let written = etcd.spells.iter().filter(|spell| spell.from == etcd.states[spell.state].at);
         let mut promised = written.filter(|spell| etcd.replaced_at(spell) > start);

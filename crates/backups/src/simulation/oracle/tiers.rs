@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_rules::options::Tiers;
 use time::OffsetDateTime;
 
 use super::Oracle;
@@ -26,8 +27,7 @@ fn week(at: Timestamp) -> String {
 }
 
 impl Oracle {
-    pub(super) fn check_tiers(&mut self, stage: &Stage, before: &Shelf, after: &Shelf) {
-        let promised = self.promised.tiers;
+    pub(super) fn check_tiers(&mut self, stage: &Stage, promised: Tiers, before: &Shelf, after: &Shelf) {
         let tiers = [
             Tier { count: promised.hourly, period: |at| at.to_string()[..13].to_owned() },
             Tier { count: promised.daily, period: |at| at.to_string()[..10].to_owned() },

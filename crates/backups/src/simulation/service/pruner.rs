@@ -7,18 +7,28 @@ use futures_util::FutureExt as _;
 
 use super::Process;
 use super::turn::Turn;
-use crate::catalog::deletion::{self, Deleter};
-use crate::catalog::listing::Depth;
+use crate::catalog::deletion::{self, Deleter, Pruning};
+use crate::catalog::listing::{self, Depth};
 use crate::catalog::retention::Expired;
-use crate::catalog::tests::manifests;
+use crate::catalog::tests::{at_once, manifests};
+use crate::coordinator::early_cut::Attempt;
+use crate::coordinator::lineage;
 use crate::format::names::Expiry;
 use crate::simulation::defects::Defect;
-use crate::simulation::shelf::Shelf;
+use crate::simulation::shelf::{self, Shelf};
 use crate::simulation::stage::{BEGINNING, DAY};
 use crate::simulation::store_rules::refusal;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Pruner {
+    Service,
+    CreateBackup,
+}
+
 pub struct Round {
+    pub pruner: Pruner,
     pub before: Shelf,
+    pub after: Shelf,
     /// What the service has set out to delete. Segments may be merged.
     pub expired: Vec<Expired>,
 }
@@ -35,15 +45,44 @@ impl Turn<'_> {
             let same_day = source.fulls().filter(|full| full.id.at < BEGINNING + DAY / 2);
             pruning.expired.extend(same_day.skip(1).copied().map(Expired::Full));
         }
+        let round = self.carry_out(pruning, Pruner::Service)?;
+        self.audit(process, Depth::LATEST);
+        self.list_now(process);
+        Some(round)
+    }
+
+    /// Like `prune::cuts_early` and `prune::without_delay`, which `create-backup` calls before each attempt.
+    pub fn cut_early(&mut self, attempt: Attempt) -> Option<Round> {
+        let member = self.member().filter(|_| self.reaches_store())?;
+        let settings = self.settings();
+        let boot = self.stage.boot(self.unit);
+        let time = self.disk.saved.time(&boot, self.now());
+        let mut saved = self.disk.saved.clone();
+        saved.resume(&settings, &boot, self.now());
+        let source = at_once(listing::folded(&*self.shelf, "", Depth::All));
+        let attempt = if self.stage.has(Defect::RoutineBackupCutsEarly) {
+            Attempt::RetentionRequested
+        } else {
+            attempt
+        };
+        if !saved.cuts_early(attempt, &source, time) {
+            return None;
+        }
+        let newest = source.timelines.last()?;
+        let lineage =
+            lineage::of(newest, &settings, saved.era(&settings), shelf::answer(member, newest.tip()));
+        let pruning = saved.early_cut(&settings, &source, &manifests(&source), lineage, time).ok()?;
+        self.carry_out(pruning, Pruner::CreateBackup)
+    }
+
+    fn carry_out(&mut self, pruning: Pruning, pruner: Pruner) -> Option<Round> {
         if pruning.expired.is_empty() {
             return None;
         }
         let before = self.shelf.clone();
         // The oracle judges what is left, whether the round has failed or not.
         let _ = deletion::carry_out(&before, "", &pruning, &RefCell::new(&mut *self)).now_or_never().unwrap();
-        self.audit(process, Depth::LATEST);
-        self.list_now(process);
-        Some(Round { before, expired: pruning.expired })
+        Some(Round { pruner, before, after: self.shelf.clone(), expired: pruning.expired })
     }
 }
 

@@ -32,6 +32,15 @@ fn manifest() -> Manifest {
     Manifest { recipients: vec![RECIPIENT.to_owned()], ..tests::manifest() }
 }
 
+/// Whether a full backup is known to be in the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Placed {
+    Yes,
+    /// The backup still waits for its timeline, or has failed.
+    No,
+    StoreFull,
+}
+
 /// One unit's surroundings during its turn.
 pub(super) struct Turn<'a> {
     pub stage: &'a Stage,
@@ -46,7 +55,7 @@ impl<'a> Turn<'a> {
         read_clock(self.stage, self.unit)
     }
 
-    fn member(&self) -> Option<&'a Cluster> {
+    pub fn member(&self) -> Option<&'a Cluster> {
         self.stage.member(self.unit)
     }
 
@@ -54,7 +63,7 @@ impl<'a> Turn<'a> {
         self.stage.machines[self.unit].link == Link::Works
     }
 
-    fn settings(&self) -> Settings {
+    pub fn settings(&self) -> Settings {
         let told = &self.stage.etcd.clusters[self.stage.machines[self.unit].told];
         Settings {
             keep: self.stage.options.keep,
@@ -336,7 +345,7 @@ impl<'a> Turn<'a> {
             }
         }
         let was_waiting = process.snapshot.is_some();
-        if self.place(&mut process.snapshot) {
+        if self.place(&mut process.snapshot) == Placed::Yes {
             process.coordinator.took_full();
         } else if was_waiting && process.snapshot.is_none() {
             process.failed_at = self.stage.now;
@@ -372,11 +381,11 @@ impl<'a> Turn<'a> {
         self.list_now(process);
     }
 
-    /// Like the end of `Taker::take`, and of `create-backup`. Returns whether the backup is known to be in the store now.
-    pub fn place(&mut self, waiting: &mut Option<Snapshot>) -> bool {
+    /// Like the end of `Taker::take`, and of `create-backup`.
+    pub fn place(&mut self, waiting: &mut Option<Snapshot>) -> Placed {
         let is_on =
             |it: &Snapshot| servers(self.stage, self.unit) == Some(it.servers) && self.reaches_store();
-        let Some(snapshot) = waiting.take().filter(is_on) else { return false };
+        let Some(snapshot) = waiting.take().filter(is_on) else { return Placed::No };
         let source = self.shelf.list_to(Depth::LATEST);
         let member = self.member().unwrap();
         let settings = self.settings();
@@ -387,21 +396,21 @@ impl<'a> Turn<'a> {
         let timeline = match home
             .filter(|(_, tip)| shelf::answer(member, Some(*tip)).fingerprint == Some(tip.fingerprint))
         {
-            _ if is_missing && !snapshot.accepts_loss => return false,
+            _ if is_missing && !snapshot.accepts_loss => return Placed::No,
             Some((timeline, _)) => timeline,
             None if has_log
                 && !is_missing
                 && self.stage.now < snapshot.taken_at + Duration::from_secs(45) =>
             {
                 *waiting = Some(snapshot);
-                return false;
+                return Placed::No;
             }
             None => {
                 let of = |newest: &Timeline| {
                     lineage::of(newest, &settings, saved.era(&settings), shelf::answer(member, newest.tip()))
                 };
                 if source.timelines.last().map(of) == Some(Lineage::Superseded) && !snapshot.accepts_loss {
-                    return false;
+                    return Placed::No;
                 }
                 let origin = lineage::home_without_log(&source, saved, &settings, snapshot.id);
                 self.shelf.folder(origin.timeline).origin = Some(origin);
@@ -409,19 +418,19 @@ impl<'a> Turn<'a> {
             }
         };
         if self.stage.store_rules.is_full {
-            return false;
+            return Placed::StoreFull;
         }
         let is_encrypted = !settings.recipients.is_empty();
         let full = Full { timeline, id: snapshot.id, is_encrypted, bytes: Some(1), is_damaged: false };
         let Snapshot { state, taken_at, .. } = snapshot;
         self.shelf.put_full(Backup { full, state, taken_at, stored_at: self.stage.now });
         if !self.is_written(false) {
-            return false;
+            return Placed::No;
         }
         if snapshot.accepts_loss {
             self.shelf.names.accepted = flaws::accepted(&history::all(&self.shelf.list()));
             self.shelf.names.is_lost = false;
         }
-        true
+        Placed::Yes
     }
 }
