@@ -86,7 +86,7 @@ restore:
       default: /home/ubuntu
       description: |
         The directory on the unit for the snapshot that is saved if `skip-backup=false`. It does not select what is
-        restored, so a file is refused.
+        restored, so a value that looks like a file, a backup or a revision is refused.
     skip-backup:
       type: boolean
       default: true

@@ -9,6 +9,7 @@ mod check;
 mod preflight;
 pub(super) mod stored;
 mod subject;
+mod target_check;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -65,19 +66,24 @@ impl Default for Parameters {
 }
 
 impl Parameters {
-    /// An operator who gives a file as `target` expects that file to be restored. It may be on another machine.
+    /// An operator who gives a file or a backup as `target` expects that to be restored.
     async fn check_target(&self, world: &World) -> Result<()> {
-        const SNAPSHOT_EXTENSIONS: [&str; 8] = ["gz", "tgz", "tar", "zip", "db", "snap", "zst", "age"];
         let path = PathBuf::from(expanded(&self.target));
-        let extension = path.extension().unwrap_or_default();
-        let is_named_like_snapshot =
-            SNAPSHOT_EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known));
-        if path.is_dir() || !(path.exists() || is_named_like_snapshot) {
+        let directory = world.options.as_ref().ok().and_then(|options| options.backups.directory.as_deref());
+        let restores_attached_file = !self.stored_state.is_given()?;
+        let mistake = if target_check::names_file(&path) {
+            "names a file, but it is"
+        } else if restores_attached_file
+            && self.skip_backup
+            && target_check::may_name_backup(&path, directory)
+        {
+            "does not choose the data to restore; it is"
+        } else {
             return Ok(());
-        }
+        };
         let instead = subject::backups_in_store(&world.host).await.map(|advice| format!("; {advice}"));
         bail!(
-            "nothing was changed: target names a file, but it is the directory in which skip-backup=false saves the \
+            "nothing was changed: target {mistake} the directory in which skip-backup=false saves the \
              current data; to restore a file, run juju attach-resource {} snapshot=FILE.gz, then run restore without \
              target{}",
             world.unit.application(),

@@ -106,6 +106,8 @@ fn the_lost_application_is_named_although_clients_have_written(model: &Model, so
         ("check=false", "no snapshot is attached"),
         ("target=/etc/passwd", "target names a file"),
         ("target=./elsewhere.tar.gz", "target names a file"),
+        ("target=latest", "target does not choose the data"),
+        ("target=~/etcd.bak", "target does not choose the data"),
     ] {
         let refusal = model.failing_action("etcd/0", &["restore", parameter]);
         assert!(refusal.contains(cause) && refusal.contains(source), "{refusal}");

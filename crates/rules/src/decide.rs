@@ -6,7 +6,7 @@
 
 pub mod access;
 mod advice;
-pub(crate) mod backups;
+pub mod backups;
 mod ca_change;
 pub mod ca_schedule;
 pub mod certificates;

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Error, Result, anyhow, bail, ensure};
 use etcd_charm_backups::catalog::Source;
 use etcd_charm_backups::catalog::history::{self, History};
 use etcd_charm_backups::catalog::listing::{self, Depth};
@@ -13,7 +13,7 @@ use etcd_charm_backups::front::Front;
 use etcd_charm_backups::member;
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::plan::Plan;
-use etcd_charm_backups::restore::rebuild::Rebuild;
+use etcd_charm_backups::restore::rebuild::{Rebuild, is_full_backup_unsound};
 use etcd_charm_backups::restore::refusal::Unavailable;
 use etcd_charm_backups::restore::request::{self, Whose};
 use etcd_charm_backups::restore::target::{Choice, LATEST, Living, Target, Until, backup_id};
@@ -23,6 +23,7 @@ use etcd_charm_backups::undo::keys::selection::Selection;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::plural::counted;
 use etcd_charm_ports::{clock, etcd, host};
+use etcd_charm_rules::decide::backups::notices;
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -186,6 +187,15 @@ impl StoredState {
         choice
     }
 
+    /// After a revert, `latest` selects the cluster's present history, which lacks the writes that the status reports.
+    fn lost_writes_warning(&self, source: &Source, opened: &Opened<'_>, world: &World) -> Option<String> {
+        let asks_for_latest = self.until().ok()? == Until::End || self.backup_id.eq_ignore_ascii_case(LATEST);
+        if !asks_for_latest || source.name != opened.settings.source {
+            return None;
+        }
+        Some(format!("latest may not bring back lost writes: {}", notices::lost_writes(world)?))
+    }
+
     /// Rebuilds a database with only the selected keys in the scratch directory.
     pub async fn rebuild_keys(
         &self,
@@ -203,7 +213,7 @@ impl StoredState {
         let target = self.target()?;
         let (source, living) = self.source(&opened, world, target.depth()).await?;
         let choice = self.plan(&opened, &rebuild, &source, living).await?;
-        rebuild.write(&choice.plan, choice.plan.revision, selection).await?;
+        rebuild.write(&choice.plan, choice.plan.revision, selection).await.map_err(with_next_step)?;
         Ok(Provenance { source, living, warning: choice.warning(Front::Charm), plan: choice.plan })
     }
 
@@ -226,8 +236,13 @@ impl StoredState {
         let (source, living) = telling(self.source(&opened, world, target.depth()), progress, tools).await?;
         let choice = self.plan(&opened, &rebuild, &source, living).await?;
         let earlier = request::earlier_sources(&opened.store, self.whose(&opened), target, &source).await;
-        let warning = earlier
+        let lost_writes = self.lost_writes_warning(&source, &opened, world);
+        if let Some(warning) = &lost_writes {
+            tools.progress(warning).await;
+        }
+        let warning = lost_writes
             .into_iter()
+            .chain(earlier)
             .chain(choice.warning(Front::Charm))
             .reduce(|all, next| format!("{all}; {next}"));
         let plan = choice.plan;
@@ -239,7 +254,7 @@ impl StoredState {
             at_s: Some(at.as_secs()),
         };
         tools.progress(&subject.announcement(is_check)).await;
-        let reached = telling(rebuild.snapshot(&plan), progress, tools).await?;
+        let reached = telling(rebuild.snapshot(&plan), progress, tools).await.map_err(with_next_step)?;
         let given_up = match living {
             Some(living) => {
                 telling(given_up(&rebuild, &source, &plan, living, is_check), progress, tools).await
@@ -270,6 +285,17 @@ impl StoredState {
             highest_revision,
         })
     }
+}
+
+/// Drills share the error about a damaged full backup, but only an operator can choose another one.
+fn with_next_step(error: Error) -> Error {
+    if !is_full_backup_unsound(&error) {
+        return error;
+    }
+    anyhow!(
+        "{error:#}; to start from an earlier full backup, add its backup-id= and keep the other parameters; the \
+         list-backups action shows the IDs"
+    )
 }
 
 fn installed(world: &World) -> Result<etcd::Version> {

@@ -78,19 +78,21 @@ fn a_missing_revision_is_a_hole(model: &Model) {
     await_health(model, UNIT, "ok");
 }
 
+fn with_etcd_down(model: &Model, line: &str) {
+    let script = format!(
+        "cd /var/snap/etcd/current; systemctl stop snap.etcd.etcd; {line}; systemctl start snap.etcd.etcd"
+    );
+    model.shell(UNIT, &script);
+    wait_until("etcd", || model.attempt(&["ssh", UNIT, "bash -lc 'etcdctl get precious'"]).status.success());
+}
+
 /// The service is held until clients have written past the store's revision.
 fn two_histories_are_never_mixed(model: &Model) {
-    let with_etcd_down = |line: &str| {
-        model.shell(UNIT, &format!("cd /var/snap/etcd/current; systemctl stop snap.etcd.etcd; {line}; systemctl start snap.etcd.etcd"));
-        wait_until("etcd", || {
-            model.attempt(&["ssh", UNIT, "bash -lc 'etcdctl get precious'"]).status.success()
-        });
-    };
-    with_etcd_down("cp -a member /root/then");
+    with_etcd_down(model, "cp -a member /root/then");
     put(model, "undone/1 x");
     let undone = store(model, "undone/2 x");
     model.shell(UNIT, "systemctl stop etcd-backup");
-    with_etcd_down("rm -r member; cp -a /root/then member");
+    with_etcd_down(model, "rm -r member; cp -a /root/then member");
     let last = ["real/1 x", "real/2 x", "real/3 x"].map(|words| put(model, words))[2].clone();
     model.shell(UNIT, "systemctl start etcd-backup");
     assert_eq!(model.await_backups(UNIT, &format!("to {last},")).matches("  timeline ").count(), 2);
@@ -101,6 +103,37 @@ fn two_histories_are_never_mixed(model: &Model) {
     assert_eq!([keys("latest"), keys(&undone)], ["4", "3"]);
     let of_undone = model.run_action(UNIT, &["restore", "check=true", &format!("revision={undone}")]);
     assert!(text(&of_undone["warning"]).contains("may have undone this revision"), "{of_undone}");
+}
+
+fn latest_warns_of_the_writes_that_a_revert_has_lost(model: &Model) {
+    store(model, "kept 1");
+    with_etcd_down(model, "rm -rf /root/then; cp -a member /root/then");
+    let lost = ["lost/1 x", "lost/2 x", "lost/3 x"].map(|words| store(model, words))[2].clone();
+    with_etcd_down(model, "rm -r member; cp -a /root/then member");
+    wait_until("the lost writes in the status", || model.check(UNIT).shown(UNIT).contains("lost writes"));
+    model.run_action(UNIT, &["create-backup"]);
+    let health = model.run_action(UNIT, &["health"]).to_string();
+    for latest in ["revision=latest", "backup-id=latest"] {
+        let results = model.run_action(UNIT, &["restore", "check=true", latest]);
+        let warning = text(&results["warning"]);
+        let command = &warning[warning.find("juju run").expect(warning)..warning.find("--wait").unwrap()];
+        assert!(
+            command.contains(&format!("revision={lost} ")) && health.contains(command),
+            "{warning}\n{health}"
+        );
+    }
+}
+
+fn a_damaged_full_backup_leads_to_an_earlier_one(model: &Model) {
+    let earlier = format!("backup-id={}", text(&model.run_action(UNIT, &["create-backup"])["backup"]["id"]));
+    store(model, "between 1");
+    let newest = model.run_action(UNIT, &["create-backup"]);
+    let last = store(model, "after 2");
+    let object = format!("/srv/b/{}", text(&newest["backup"]["object"]));
+    model.shell(UNIT, &format!("printf XXXXXXXX | dd of={object} bs=1 seek=200 conv=notrunc status=none"));
+    let told = checked(model, UNIT, &["revision=latest"]).unwrap_err();
+    assert!(told.contains("is damaged") && told.contains("add its backup-id="), "{told}");
+    assert_eq!(checked(model, UNIT, &["revision=latest", &earlier]), Ok(last));
 }
 
 fn a_drill_passes_after_a_compaction_and_beside_foreign_files(model: &Model) {
@@ -396,8 +429,12 @@ mod long {
     }
 
     #[test]
-    fn a_backup_deletes_early_only_if_the_store_is_full() {
-        only_a_full_store_ends_the_delay_of_a_lower_retention(&with_share(&[]));
+    fn everyday_commands_neither_delete_early_nor_hide_lost_writes() {
+        let model = with_share(&[]);
+        a_damaged_full_backup_leads_to_an_earlier_one(&model);
+        latest_warns_of_the_writes_that_a_revert_has_lost(&model);
+        only_a_full_store_ends_the_delay_of_a_lower_retention(&model);
+        model.assert_no_hook_failed();
     }
 
     #[test]

@@ -32,6 +32,10 @@ use crate::{growing_file, room};
 /// Bytes to read or write at a time.
 const BUFFER: usize = 256 << 10;
 
+/// Like [`Unsound`], for a full backup or its manifest.
+#[derive(Debug, derive_more::Display)]
+struct UnsoundBackup(String);
+
 /// The context of an error in a segment: the last revision that can be restored without that segment.
 #[derive(Debug, derive_more::Display)]
 #[display("the change log can be read only up to revision {_0}")]
@@ -107,10 +111,10 @@ impl Rebuild<'_> {
     }
 }
 
-/// Reads a full backup's manifest. One that cannot be parsed is [`Unsound`].
+/// Reads a full backup's manifest. One that cannot be parsed is an [`UnsoundBackup`].
 pub(crate) async fn read_manifest(store: &Store, source: &str, full: Full) -> Result<Manifest> {
     let manifest = listing::manifest(store, source, &full).await?;
-    manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))
+    manifest.map_err(|error| Error::msg(UnsoundBackup(format!("{error:#}"))))
 }
 
 /// Reads a full backup's manifest, and fails unless one of the reader's keys opens that backup.
@@ -128,7 +132,7 @@ pub(crate) async fn open_manifest(reader: Reader<'_>, source: &str, full: Full) 
 pub(crate) async fn unpack(reader: Reader<'_>, source: &str, full: Full) -> Result<()> {
     let name = format!("{source}/{}", full.object());
     let manifest = open_manifest(reader, source, full).await?;
-    let bytes = full.bytes.with_context(|| Unsound(format!("{name} is missing")))?;
+    let bytes = full.bytes.with_context(|| UnsoundBackup(format!("{name} is missing")))?;
     room::check(reader.scratch_dir, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
     let object = NamedTempFile::new_in(reader.scratch_dir)?;
     let (to_object, from_object) = open_growing(object.path(), Cache::Evict)?;
@@ -169,7 +173,7 @@ pub(crate) async fn unpack(reader: Reader<'_>, source: &str, full: Full) -> Resu
         if is_out_of_resources(&error) {
             return error.context(format!("cannot unpack {name}"));
         }
-        blame(error, has_changed).context(Unsound(format!("{name} is damaged")))
+        blame(error, has_changed).context(UnsoundBackup(format!("{name} is damaged")))
     })
 }
 
@@ -196,7 +200,7 @@ pub(crate) async fn replay(
     let only = selection.clone();
     let damaged = |error: io::Error| match error.kind() {
         io::ErrorKind::InvalidData => {
-            Error::new(error).context(Unsound(format!("{} is damaged", plan.path(&plan.full.object()))))
+            Error::new(error).context(UnsoundBackup(format!("{} is damaged", plan.path(&plan.full.object()))))
         }
         _ => Error::new(error).context("cannot write the rebuilt database"),
     };
@@ -239,9 +243,14 @@ pub(crate) async fn replay(
     Ok(reached)
 }
 
+/// Whether the full backup is at fault, and not the change log, so that an earlier full backup may help.
+pub fn is_full_backup_unsound(error: &Error) -> bool {
+    error.is::<UnsoundBackup>() && !is_out_of_resources(error)
+}
+
 /// Whether the backups are at fault. An intact object also fails to open if this machine runs out of memory.
 pub(crate) fn is_unsound(error: &Error) -> bool {
-    error.is::<Unsound>() && !is_out_of_resources(error)
+    (error.is::<Unsound>() || error.is::<UnsoundBackup>()) && !is_out_of_resources(error)
 }
 
 fn is_out_of_resources(error: &Error) -> bool {

@@ -27,9 +27,9 @@ use crate::catalog::history::{self, History};
 use crate::catalog::listing::{self, Depth};
 use crate::format::codec::Keys;
 use crate::progress::Progress;
-use crate::restore::log_reader::Unsound;
 use crate::restore::plan::{Plan, to_revision};
 use crate::restore::rebuild::Rebuild;
+use crate::restore::rebuild::is_unsound;
 use crate::store::Store;
 use crate::undo::keys::selection::Selection;
 
@@ -318,7 +318,7 @@ impl Stage {
             *object.last_mut().unwrap() ^= 1;
             self.store.writer(&self.settings).put(&name, object).await.unwrap();
             let error = Box::pin(self.rebuilt(history, revision, snapshot)).await.unwrap_err();
-            assert!(error.is::<Unsound>() && format!("{error:#}").contains(&name), "{error:#}");
+            assert!(is_unsound(&error) && format!("{error:#}").contains(&name), "{error:#}");
             self.store.writer(&self.settings).delete(&name).await.unwrap();
             let error = Box::pin(self.rebuilt(history, revision, snapshot)).await.unwrap_err();
             assert_eq!(format!("{error:#}"), format!("cannot read {name}: there is no such object"));

@@ -5,7 +5,7 @@
 //! era still follows a recovery: no service may see a recovered member with the era of the old majority.
 
 pub(crate) mod encryption;
-pub(crate) mod notices;
+pub mod notices;
 
 use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::quota_bytes;

@@ -16,7 +16,8 @@ pub(crate) fn is_reported(host: &Host, _: &Etcd, _now_s: u64) -> bool {
     report(host).is_some_and(BackupReport::has_notice)
 }
 
-pub(crate) fn lost_writes(w: &World) -> Option<Warning> {
+/// The warning that the cluster has lost writes, with the command that checks their restore.
+pub fn lost_writes(w: &World) -> Option<Warning> {
     let lost = report(&w.host)?.lost_writes.as_ref()?;
     let application = w.unit.application();
     let check =

@@ -114,7 +114,7 @@ fn why_not_on_this_data(w: &World) -> Option<Advice> {
             "this unit has no data, and {unit} may have some: {why}; bring it back; {}",
             advice::about_holder(w, &unit)
         ),
-        (Data::Empty, _) if !loss::is_total(w) => "this unit has no member: wait until it is active".into(),
+        (Data::Empty, _) if !loss::is_total(w) => "this unit has no member: see its status".into(),
         _ if place.is_elsewhere() && manual_restore::status(w).is_some() => {
             format!("etcd's data is in {place}: move it as this unit's status says").into()
         }
@@ -189,9 +189,7 @@ fn file(w: &World, bytes: u64) -> Result<ConfigFile, String> {
     match (&w.host.disk.data, &w.host.server.config) {
         (Data::Empty, _) => wanted
             .ok_or_else(|| "this unit has no address, or an option is invalid: see its status".to_owned()),
-        (_, None) => {
-            Err("this unit has never run etcd: wait until it is active, then run restore again".to_owned())
-        }
+        (_, None) => Err("this unit has never run etcd: see its status, then run restore again".to_owned()),
         (_, Some(file)) if fits(file, bytes) => Ok(file.clone()),
         (_, Some(file)) => Ok(wanted.filter(|wanted| fits(wanted, bytes)).unwrap_or_else(|| file.clone())),
     }
