@@ -3,6 +3,7 @@
 
 mod azure;
 mod format_1;
+mod key_file;
 pub mod scheduled;
 mod single_keys;
 mod truth;
