@@ -1,7 +1,7 @@
-//! Sends the charm's log lines to Juju. Each `juju-log` call starts a process, so lines from INFO up are
-//! collected, and consecutive ones of the same level are sent in one call. DEBUG and TRACE lines of a hook go
-//! to standard output, which Juju itself logs at DEBUG. An action's standard output is part of its results,
-//! so in actions these lines are sent like the others.
+//! Sends the charm's log lines to Juju. Lines from INFO up are collected until the end of the run, and each gets its
+//! own `juju-log` call, because Juju puts the time and the unit only before the first line of a record. DEBUG and TRACE
+//! lines of a hook go to standard output, which Juju itself logs at DEBUG. An action's standard output is part of its
+//! results, so in actions consecutive lines of these levels are sent in one call.
 
 use std::fmt::{self, Write as _};
 use std::io::Write as _;
@@ -51,7 +51,7 @@ impl LogBuffer {
     /// reason: they still reach the log, only at DEBUG, and a failing log fails no hook.
     pub async fn flush(&self, tools: &Tools) {
         let lines = std::mem::take(&mut *self.lock());
-        for run in lines.chunk_by(|one, other| one.0 == other.0) {
+        for run in lines.chunk_by(|one, other| one.0 == other.0 && one.0 >= Level::DEBUG) {
             let text = run.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join("\n");
             if let Err(error) = tools.log(run[0].0, &text).await {
                 to_stdout(&format!("{error}\n{text}"));
@@ -72,7 +72,7 @@ impl<S: Subscriber> Layer<S> for LogBuffer {
         let text = line.message + &line.fields;
         match *event.metadata().level() {
             Level::DEBUG | Level::TRACE if self.standard_output == StandardOutput::Log => to_stdout(&text),
-            level => self.lock().push((level, text)),
+            level => self.lock().extend(text.lines().map(|line| (level, line.to_owned()))),
         }
     }
 }
@@ -141,18 +141,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_of_one_level_are_one_call() {
+    async fn each_line_is_a_record_of_its_own() {
         let buffer = logged(|| {
             tracing::info!("one");
-            tracing::info!("-two");
-            tracing::warn!("three");
+            tracing::info!("-two\nthree");
         });
         let fake = FakeTools::new().tool("juju-log", "exit 0");
         buffer.flush(&fake.tools()).await;
         buffer.flush(&fake.tools()).await;
         assert_eq!(
             fake.calls(),
-            ["juju-log|--log-level|INFO|--|one\n-two", "juju-log|--log-level|WARNING|--|three"]
+            ["one", "-two", "three"].map(|line| format!("juju-log|--log-level|INFO|--|{line}"))
         );
     }
 
