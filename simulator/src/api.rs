@@ -183,6 +183,10 @@ pub struct Wait {
     /// Required workload status of every unit
     #[arg(long, value_name = "WORD")]
     pub status: Option<String>,
+    /// Required status of the application itself; only `wait-for application` sets this
+    #[arg(skip)]
+    #[serde(default)]
+    pub application_status: Option<String>,
     /// Text that every unit's message must contain
     #[arg(long, value_name = "TEXT")]
     pub message: Option<String>,

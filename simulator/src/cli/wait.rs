@@ -12,7 +12,8 @@ use crate::duration::in_ms;
 #[command(after_help = "\
 Supports a subset of Juju's query language. Join any of these terms with &&: status==\"active\",
 workload-status==\"active\", workload-message==\"text\" (matches a substring), len(units)==3,
-life==\"alive\" and idle.
+life==\"alive\" and idle. For an application, status is the application's own status, as in Juju,
+and workload-status must hold for every unit.
 
 Examples:
   juju-sim wait-for application etcd --query='status==\"active\" && len(units)==3'
@@ -43,7 +44,7 @@ enum Kind {
 
 impl WaitFor {
     pub async fn run(self, model: &Model) -> Result<()> {
-        let mut wait = parse(self.query.as_deref().unwrap_or("status==\"active\""))?;
+        let mut wait = parse(self.query.as_deref().unwrap_or("status==\"active\""), self.kind)?;
         wait.timeout_ms = self.timeout;
         wait.subjects = match self.kind {
             Kind::Model => Vec::new(),
@@ -55,7 +56,7 @@ impl WaitFor {
 }
 
 /// Parses a query; subjects and time limit are left empty.
-fn parse(query: &str) -> Result<Wait> {
+fn parse(query: &str, kind: Kind) -> Result<Wait> {
     let mut wait = Wait::default();
     for term in query.split("&&").map(str::trim) {
         if term == "idle" {
@@ -67,6 +68,7 @@ fn parse(query: &str) -> Result<Wait> {
         };
         let value = value.trim().trim_matches(['"', '\'']);
         match name.trim() {
+            "status" if kind == Kind::Application => wait.application_status = Some(value.to_owned()),
             "status" | "workload-status" => wait.status = Some(value.to_owned()),
             "message" | "workload-message" => wait.message = Some(value.to_owned()),
             "agent-status" if value == "idle" => wait.idle = true,
@@ -87,10 +89,18 @@ mod tests {
 
     #[test]
     fn queries_become_conditions() {
-        let wait = parse("life==\"alive\" && status==\"active\" && len(units) == 3 && idle").unwrap();
+        let wait =
+            parse("life==\"alive\" && status==\"active\" && len(units) == 3 && idle", Kind::Unit).unwrap();
         assert_eq!((wait.status.as_deref(), wait.units, wait.idle), (Some("active"), Some(3), true));
         for bad in ["status", "foo==1", "len(units)==x", "life==\"dead\""] {
-            assert!(parse(bad).is_err(), "{bad}");
+            assert!(parse(bad, Kind::Unit).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn the_status_of_an_application_is_not_that_of_its_units() {
+        let wait = parse("status==\"active\" && workload-status==\"blocked\"", Kind::Application).unwrap();
+        assert_eq!(wait.application_status.as_deref(), Some("active"));
+        assert_eq!(wait.status.as_deref(), Some("blocked"));
     }
 }

@@ -42,6 +42,14 @@ fn missing(model: &Model, wanted: &Wait) -> Option<String> {
     {
         return Some(format!("{unknown:?} not found"));
     }
+    if let Some(status) = &wanted.application_status {
+        for application in &wanted.subjects {
+            let shown = model.application_status(application);
+            if shown.current != *status {
+                return Some(format!("{application} is {}: {:?}", shown.current, shown.message));
+            }
+        }
+    }
     for unit in units {
         let shown = unit.shown_workload();
         let has_status = wanted.status.as_ref().is_none_or(|status| *status == shown.current);
