@@ -38,6 +38,7 @@ pub mod actions;
 mod authority_key;
 #[cfg(test)]
 mod declared;
+mod earlier_release;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub mod monitor;

@@ -9,7 +9,7 @@ use std::fmt;
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::juju::{RelationId, Status, StatusKind, Tools};
-use etcd_charm_rules::decide::members::leaving;
+use etcd_charm_rules::decide::reports::application_status;
 use etcd_charm_rules::decide::reports::publication::{self, Publication};
 use etcd_charm_rules::options::CertificateAuthority;
 use etcd_charm_rules::reason::{CertificateReason, Flag, Reason, Warning};
@@ -159,13 +159,9 @@ async fn only_open_ports(ports: &BTreeSet<u16>, tools: &Tools) -> Result<()> {
     Ok(())
 }
 
-/// The leader's status is also the application's, since it covers the whole cluster. But a leader that leaves
-/// while others stay speaks only for itself.
 async fn statuses(world: &World, status: &Status, tools: &Tools) -> Result<()> {
     tools.status_set(status).await.context("cannot set the status")?;
-    let is_for_all = !world.event.is_leaving() || leaving::nobody_stays(world);
-    if world.leads()
-        && is_for_all
+    if application_status::is_set_here(world)
         && let Err(error) = tools.application_status_set(status).await
     {
         tracing::warn!(error = %error, "could not set the application's status");

@@ -37,6 +37,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     }
     // Before anything can fail: Juju does not repeat what it has announced with a hook that is skipped.
     let hook = remembered::begin(context, tools)?;
+    crate::earlier_release::note(context);
     crate::moving_in::move_in()?;
     act::clean_up_killed_defragmentation().await;
     let tools = &hook.tools;

@@ -28,6 +28,11 @@ fn log_change(status: &LastStatus) {
     }
 }
 
+/// Whether any release has recorded a status since the machine booted.
+pub fn exists() -> bool {
+    std::path::Path::new(FILE).exists()
+}
+
 /// The facts about the last recorded status.
 pub fn read() -> LastStatus {
     let bytes = files::read(FILE).ok().flatten().unwrap_or_default();

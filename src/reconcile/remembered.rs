@@ -6,7 +6,6 @@
 //! everything again. The same applies after a boot, and when the charm, Juju's version or the unit's agent
 //! has changed.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
@@ -15,10 +14,10 @@ use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::{Answers, Context, Memory, Tools};
 use serde::{Deserialize, Serialize};
 
+use crate::earlier_release::FileIdentity;
+
 /// Lost at every boot. The databags in it contain keys, so the services' sandboxes hide its directory.
 const NOTE: &str = "/run/etcd-charm.secrets/answers";
-/// Earlier versions left their note here, where the services can read it.
-const EXPOSED_NOTE: &str = "/run/etcd-charm.answers";
 
 /// In the charm's directory: makes every hook also ask Juju for remembered answers, and fail if they differ.
 /// Only tests put it there.
@@ -50,13 +49,8 @@ impl Note {
 
 /// What a note belongs to, as text: if any of it has changed, the note is void.
 fn bound(context: &Context) -> String {
-    // Differs if the file was created again.
-    let identity = |path: PathBuf| {
-        let file = std::fs::symlink_metadata(path).ok()?;
-        Some((file.ino(), file.ctime(), file.ctime_nsec()))
-    };
-    let charm = identity(context.charm_dir.join("dispatch"));
-    let agent = context.charm_dir.parent().and_then(|home| identity(home.join(AGENT_SOCKET)));
+    let charm = FileIdentity::of(&context.charm_dir.join("dispatch"));
+    let agent = context.charm_dir.parent().and_then(|home| FileIdentity::of(&home.join(AGENT_SOCKET)));
     format!("{:?}", (&context.unit, &context.model_uuid, &context.juju, charm, agent))
 }
 
@@ -74,7 +68,6 @@ pub struct Hook {
 /// Removes the note, so that only a hook that reaches [`Hook::keep`] leaves one. An action asks for
 /// everything, and leaves none.
 pub fn begin(context: &Context, tools: &Tools) -> Result<Hook> {
-    files::remove_if_exists(EXPOSED_NOTE)?;
     begin_at(Path::new(NOTE), context, tools, clock::now_s())
 }
 

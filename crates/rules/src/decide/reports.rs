@@ -1,5 +1,6 @@
 //! What the unit tells operators, related applications and monitoring.
 
+pub mod application_status;
 pub mod checkup;
 pub mod cis;
 mod collector;

@@ -83,6 +83,7 @@ fn a_cluster_that_was_started_is_never_started_again() {
     };
     w.peers.application =
         w.peers.cluster.write().into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    w.peers.application.insert("application-status".into(), "derived".into());
     assert!(done(next(&w)).message.starts_with("All data of the cluster is lost"));
     w.peers.expected.as_mut().unwrap().insert("etcd/1".parse().unwrap());
     assert_eq!(done(next(&w)).message, "Joining: no member has published its address yet");

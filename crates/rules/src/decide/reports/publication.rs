@@ -12,7 +12,7 @@ use etcd_charm_ports::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
 use etcd_charm_ports::juju::{RelationId, UnitName};
 use etcd_charm_ports::tls;
 
-use super::{collector, monitoring, nagios_checks};
+use super::{application_status, collector, monitoring, nagios_checks};
 use crate::decide::access::{handed, port_trust, requests};
 use crate::decide::backups;
 use crate::decide::certificates::{ca_rotation, created_pairs, related_authority, server_ca_progress};
@@ -237,6 +237,7 @@ fn own_record(w: &World) -> UnitRecord {
             inquiry: inquiry(w, &record),
             sees_quorum: false,
             sees_future_ca: clock::sees_future_ca(w),
+            ran_earlier_release: w.ran_earlier_release,
             is_data_lost: loss::is_own(w) || is_set_back(w),
             is_paused: w.is_paused(),
             damage: healing::damage_of_voter(w),
@@ -269,6 +270,7 @@ fn own_record(w: &World) -> UnitRecord {
         inquiry: inquiry(w, &w.own_record()),
         sees_quorum: sees_quorum(w),
         sees_future_ca: clock::sees_future_ca(w),
+        ran_earlier_release: w.ran_earlier_release,
         is_data_lost: false,
         is_paused: false,
         damage: None,
@@ -378,6 +380,7 @@ fn open_ports(w: &World) -> BTreeSet<u16> {
 fn application(w: &World, token: &str, mut wanted: Changes) -> Option<(RelationId, Changes)> {
     let relation = w.peers.relation.clone().filter(|_| w.leads())?;
     wanted.extend(cluster_record(w, token)?.write());
+    wanted.extend(application_status::record(w));
     let changes = changes(&w.peers.application, &wanted);
     (!changes.is_empty()).then_some((relation, changes))
 }

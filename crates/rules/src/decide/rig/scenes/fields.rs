@@ -30,7 +30,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(w => World { juju, authority, storage, host, etcd, attempts, now_s, machine_up_s }),
         texts!(&w.juju => JujuFacts {
             event, unit, version, leadership, options, proxies, addresses, peers, related, unread, model,
-            model_name, secrets, zone,
+            model_name, secrets, zone, ran_earlier_release,
         }),
         texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, hostname }),
         texts!(&w.peers => Peers {

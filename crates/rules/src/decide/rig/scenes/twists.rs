@@ -62,7 +62,8 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 44] = [
+pub(super) const TOLD: [Twist; 45] = [
+    twist("an earlier release has run on this unit", |w| w.juju.ran_earlier_release = true),
     twist("the other units have rejected a configuration", |w| {
         for peer in w.juju.peers.units.values_mut() {
             peer.record.refused_config = Some(Refusal::new("debug", "it ended"));
