@@ -128,6 +128,7 @@ pub async fn world(
         authority: Authority::new(&about_authority, &host, now_s),
         now_s,
         machine_up_s: clock::monotonic_us() / 1_000_000,
+        booted_s: clock::booted_s(),
         juju: facts.juju.clone(),
         storage: storage::attached(facts.storage.as_ref()).await,
         host,

@@ -34,3 +34,17 @@ fn microseconds(clock: ClockId) -> u64 {
     let (seconds, rest) = (u64::try_from(now.tv_sec), u64::try_from(now.tv_nsec / 1000));
     seconds.unwrap_or_default().saturating_mul(1_000_000).saturating_add(rest.unwrap_or_default())
 }
+
+/// When this machine booted, as Unix time in seconds. A container has its host's uptime, so this is the start of the
+/// first process.
+pub fn booted_s() -> Option<u64> {
+    // Linux reports times to programs in hundredths of a second on all supported architectures.
+    const TICK_MS: u64 = 10;
+    /// The index of `starttime` among the fields that follow the program's name.
+    const START_TIME: usize = 19;
+    let stat = std::fs::read_to_string("/proc/1/stat").ok()?;
+    let (_, fields) = stat.rsplit_once(')')?;
+    let ticks: u64 = fields.split_whitespace().nth(START_TIME)?.parse().ok()?;
+    let age_ms = since_boot_ms().checked_sub(ticks * TICK_MS)?;
+    Some(now_ms().checked_sub(age_ms)? / 1000)
+}

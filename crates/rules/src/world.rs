@@ -114,6 +114,8 @@ pub struct World {
     pub now_s: u64,
     /// How long this machine has been up, in seconds.
     pub machine_up_s: u64,
+    /// When this machine or container booted (Unix time, in seconds), if that can be read.
+    pub booted_s: Option<u64>,
 }
 
 /// What Juju says at the start of a run. No step changes it.

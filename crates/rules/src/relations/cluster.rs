@@ -97,8 +97,8 @@ pub const ROLLOUT: &str = "upgrade";
 pub const LOG: &str = "raft-log";
 /// The key for the number of an inquiry into the logs.
 pub const INQUIRY: &str = "log-inquiry";
-/// The key for the time of a unit's last slow restart (Unix, in seconds). Only its change matters: it runs a
-/// hook on the other units.
+/// The key for the time of a unit's last slow restart, or of its return after a boot (Unix, in seconds). A change runs
+/// a hook on the other units.
 pub const SLOW_RESTART: &str = "slow-restart";
 /// The key by which a unit says that it is paused.
 const PAUSED: &str = "paused";

@@ -146,7 +146,16 @@ fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
     // The next member of a defragmentation window would wait for `update-status` too.
     let ends_turn = w.attempts.done(StepKind::Defragment) || no_space::has_progressed(w);
     let wakes = was_slow || was_missed || ends_turn || w.attempts.done(StepKind::LiftFence);
-    wakes.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
+    (wakes || is_back_after_boot(w)).then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
+}
+
+/// The others advise removing a machine that is down, and no hook tells them of its return. Each boot is announced only
+/// once, or two rebooted units would wake each other for ever.
+fn is_back_after_boot(w: &World) -> bool {
+    let Some(booted_s) = w.booted_s else { return false };
+    let announced_s = w.peers.own.get(SLOW_RESTART).and_then(|value| value.parse::<u64>().ok());
+    let serves = w.members().is_some() && w.own_voter().is_some_and(|own| w.is_healthy(own.member));
+    serves && announced_s.is_none_or(|announced_s| announced_s < booted_s)
 }
 
 /// All that a departing unit publishes: its member, if nobody could join it otherwise; its recovery,

@@ -117,6 +117,7 @@ pub fn first_hook(number: u32) -> World {
         attempts: Attempts::default(),
         now_s: 2_000_000_000,
         machine_up_s: 86_400,
+        booted_s: None,
     }
 }
 

@@ -284,3 +284,18 @@ fn the_consumers_of_a_unit_that_was_always_alone_are_inherited() {
     assert_eq!(w.inherited_relations(), ["db-7".to_owned()].into());
     assert!(w.client_names().is_empty());
 }
+
+#[test]
+fn a_member_that_serves_after_a_boot_wakes_its_peers_once() {
+    let mut w = crate::decide::rig::worlds::cluster(3);
+    w.booted_s = Some(w.now_s - 30);
+    w.peers.own.insert(SLOW_RESTART.into(), (w.now_s - 31).to_string());
+    let mut down = w.clone();
+    down.etcd.own_server = crate::world::OwnServer::Down;
+    assert_eq!(slow_restart(&down), None);
+
+    let (key, value) = slow_restart(&w).unwrap();
+    w.peers.own.insert(key, value.unwrap());
+    w.now_s += 5;
+    assert_eq!(slow_restart(&w), None);
+}

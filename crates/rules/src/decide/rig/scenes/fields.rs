@@ -27,7 +27,7 @@ macro_rules! texts {
 
 fn fields(w: &World) -> Vec<(&'static str, String)> {
     [
-        texts!(w => World { juju, authority, storage, host, etcd, attempts, now_s, machine_up_s }),
+        texts!(w => World { juju, authority, storage, host, etcd, attempts, now_s, machine_up_s, booted_s }),
         texts!(&w.juju => JujuFacts {
             event, unit, version, leadership, options, proxies, addresses, peers, related, unread, model,
             model_name, secrets, zone, ran_earlier_release,

@@ -222,7 +222,10 @@ pub(super) const TOLD: [Twist; 45] = [
     }),
     twist("the clock is an hour ahead", |w| w.now_s += 3600),
     twist("the clock is an hour behind", |w| w.now_s -= 3600),
-    twist("the machine has just booted", |w| w.machine_up_s = 5),
+    twist("the machine has just booted", |w| {
+        w.machine_up_s = 5;
+        w.booted_s = Some(w.now_s - 5);
+    }),
     twist("etcd was started before in this run", |w| {
         w.attempts.done.insert(StepKind::StartService);
     }),
