@@ -266,7 +266,12 @@ pub async fn run(name: &str, context: &Context, tools: &Tools) -> Result<()> {
     };
     tools.action_set(&report.results).await.context("cannot set the action's results")?;
     match report.failure {
-        Some(failure) => tools.action_fail(&failure).await.context("cannot report that the action failed")?,
+        Some(failure) => {
+            tools.action_fail(&failure).await.context("cannot report that the action failed")?;
+            if follows != Follows::Nothing {
+                call.reset_interim_status().await;
+            }
+        }
         None if follows == Follows::Hook => call.tell_what_stands_now().await,
         None => {}
     }

@@ -130,7 +130,8 @@ async fn wait(sleep: Sleep, world: &World, tools: &Tools) {
     tokio::time::sleep(sleep.duration + offset).await;
 }
 
-async fn tell(reason: Reason, tools: &Tools) {
+/// Sets a status that lasts until the run publishes its final one. The work goes on if Juju does not respond.
+pub(crate) async fn tell(reason: Reason, tools: &Tools) {
     if let Err(error) = tools.status_set(&reason.status()).await {
         tracing::debug!(error = %error, "could not set the status");
     }

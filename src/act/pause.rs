@@ -3,11 +3,14 @@
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::etcd::{Lock, MemberId, Taken};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::reason::Reason;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::World;
 
 use super::membership::{another, confirm_successor, move_leadership};
 use super::{StepError, restart_lock, snap};
+use crate::reconcile;
 
 /// Takes the restart lock through another member, which stays up.
 pub async fn lock_for_pause(world: &World) -> Result<Lock, StepError> {
@@ -26,6 +29,7 @@ pub async fn pause(leader_candidates: &[MemberId], is_forced: bool, world: &Worl
     if !is_forced {
         confirm_successor(world).await.context("the cluster cannot spare this member")?;
     }
+    reconcile::tell(Reason::stopping("Pausing etcd", &world.unit), &Tools::default()).await;
     // The record comes first, so that a server is not stopped if it cannot be kept down.
     StateFile::Paused.write_text("")?;
     snap::stop_service().await

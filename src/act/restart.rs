@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use etcd_charm_ports::etcd::{self, Member, Taken};
 use etcd_charm_ports::host;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::reason::Reason;
 use etcd_charm_rules::relations::refusal::Subject;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::state::upgrade::PendingUpgrade;
@@ -21,7 +23,7 @@ use etcd_charm_rules::world::{Etcd, Health, World};
 use super::first_answer::{KeepsExiting, first_answer};
 use super::membership::{another, confirm_successor, move_leadership, own};
 use super::{StepError, compare_before, restart_lock, warning};
-use crate::observe;
+use crate::{observe, reconcile};
 
 /// Restarts one member at a time: take the cluster's lock, check that the others are healthy, transfer raft
 /// leadership, restart, wait until this member serves again. A single member just restarts.
@@ -68,6 +70,12 @@ async fn rolling<T>(
     server: Server,
     restart: impl AsyncFnOnce() -> Result<T, StepError>,
 ) -> Result<T, StepError> {
+    let restart = async || {
+        if server == Server::Stops {
+            reconcile::tell(Reason::stopping("Restarting etcd", &world.unit), &Tools::default()).await;
+        }
+        restart().await
+    };
     match dependents(world, kind) {
         Dependents::Alone => return restart().await,
         Dependents::Unknown(why) if has_waited_for_quorum(world) => return Err(StepError::Failed(why)),

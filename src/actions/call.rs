@@ -63,7 +63,14 @@ impl Call<'_> {
         Box::pin(reconcile::run(self.context, Event::Look(self.name.to_owned()), self.tools)).await
     }
 
-    /// The same, if only the status depends on it: an operator who has just fixed something should not wait for
+    /// Replaces a `maintenance` status that the action has set before it failed.
+    pub async fn reset_interim_status(self) {
+        if self.tools.status_get().await.is_ok_and(|stored| reconcile::last_status::is_interim(&stored)) {
+            self.tell_what_stands_now().await;
+        }
+    }
+
+    /// Does what a hook would do, if only the status depends on it: an operator who has just fixed something should not wait for
     /// the next hook.
     pub async fn tell_what_stands_now(self) {
         if let Err(error) = self.reconcile().await {

@@ -37,7 +37,7 @@ use super::call::Call;
 use super::cluster::own_client;
 use super::report::{HOME, Report, Results, expanded, grouped, target};
 use crate::servers::ClusterLock;
-use crate::{act, observe};
+use crate::{act, observe, reconcile};
 
 /// A cluster that has just confirmed its quorum accepts the fence within this time, even through an election.
 const FENCING: Duration = Duration::from_secs(15);
@@ -139,10 +139,11 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
 
     let world = call.look_again().await?.world;
     let kept = snapshot::name_before("restore", Path::new(&world.host.disk.place.data), clock::now_s())?;
-    let Swap { journal, fence } =
+    let Swap { status, journal, fence } =
         restore_plan::swap(&world, &observe::heard(&world).await, &plan, kept, token)
             .map_err(|why| Error::msg(why).context("nothing was changed"))?;
     let journal = Journal { recipients: attached.recipients(), ..journal };
+    reconcile::tell(status, tools).await;
     journal.write()?;
     let exchanged = async {
         let exposed = set_fence(&world, fence, tools).await?;

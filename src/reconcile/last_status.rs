@@ -39,6 +39,11 @@ pub fn read() -> LastStatus {
     serde_json::from_slice(&bytes).unwrap_or_default()
 }
 
+/// Whether Juju's status is one that work in progress has set, and that no run has replaced with a final one.
+pub fn is_interim(stored: &StoredStatus) -> bool {
+    stored.state == "maintenance" && read().message != Status::full_message(&stored.message)
+}
+
 /// The facts about the status that Juju has.
 pub fn recall(stored: &StoredStatus) -> LastStatus {
     Some(read()).filter(|record| record.message == Status::full_message(&stored.message)).unwrap_or_default()

@@ -13,6 +13,14 @@ reasons! {
             the snap are shown immediately. Any other step is shown after ten seconds. Right after a boot, \
             snapd alone may need a minute.",
         remedy: "No action is needed.";
+    Stopping { work: String = "Restarting etcd", unit: String = "etcd/0" }
+        Maintenance: "{work}; if this status stays, run juju exec --unit {unit} hooks/update-status",
+        short: "{work}",
+        next: "if this stays, run hooks/update-status",
+        meaning: "The charm is about to stop this unit's etcd, or to fence the cluster for a restore. The status \
+            stays if an action is canceled meanwhile.",
+        remedy: "Wait. If no action is running on the unit, run the command in the status: that hook finishes \
+            the work or rolls it back. Do not repeat the action first.";
     Pending { what: String, summary: Short }
         Waiting: "{what}",
         short_from: summary.clone(),

@@ -13,6 +13,7 @@ use super::{loss, manual_restore, restoring, revision};
 use crate::decide::advice;
 use crate::decide::server::service;
 use crate::decide::versions::outdated;
+use crate::reason::Reason;
 use crate::remedy::{Advice, advise};
 use crate::state::restore::{Journal, Phase};
 use crate::world::{ConfigFile, Data, Deleted, Heard, Peer, World, history};
@@ -64,6 +65,8 @@ pub enum Fence {
 /// What is done once the data is built.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Swap {
+    /// Set before anything else, because it must outlast an action that is killed after its fence.
+    pub status: Reason,
     /// Written first, so that any later run lifts the fence and finishes or undoes the swap.
     pub journal: Journal,
     /// Set next.
@@ -259,7 +262,7 @@ pub fn swap(w: &World, heard: &Heard, built: &Plan, kept: PathBuf, token: String
         from_nothing: w.host.disk.data == Data::Empty,
         follows_manual_restore: manual_restore::status(w).is_some(),
     };
-    let swap = Swap { journal, fence: fence(w) };
+    let swap = Swap { status: Reason::stopping("Restoring the data", &w.unit), journal, fence: fence(w) };
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::actions::enforce_swap(w, heard, built.revision, swap.fence != Fence::Needless);
     Ok(swap)

@@ -17,6 +17,7 @@
 //! - the operator gets there by the printed remedies alone, with the most data that can be had (`settling`).
 
 mod acting;
+mod active;
 mod addresses;
 mod barriers;
 mod bugs;

@@ -10,7 +10,7 @@ use crate::hook_loop::bugs::LoopBug;
 use crate::remedy::Remedy;
 use crate::step::StepKind;
 use crate::world::consistency::Planned;
-use crate::world::{Deleted, Health, World};
+use crate::world::{Deleted, Health, Reading, World};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bug {
@@ -22,17 +22,22 @@ pub(super) enum Bug {
     CountsLaggingAsHealthy,
     OverlooksDeletedFiles,
     IgnoresLinks,
+    OverlooksDueRestart,
+    OverlooksFence,
+    RestoreSetsNoStatus,
 }
 
 impl Bug {
     /// Hides from the rules what they need in order to decide correctly.
     pub fn distort(self, w: &mut World) {
         match self {
-            Bug::SkipsComparison(_) | Bug::InLoop(_) => {}
+            Bug::SkipsComparison(_) | Bug::InLoop(_) | Bug::RestoreSetsNoStatus => {}
+            Bug::OverlooksDueRestart => w.host.server.restart_due = None,
             Bug::CountsLaggingAsHealthy => {
                 let lagging = w.etcd.health.values_mut().filter(|health| **health == Health::Lagging);
                 lagging.for_each(|health| *health = Health::Healthy);
             }
+            Bug::OverlooksFence => w.etcd.alarms = Reading::Known(Vec::new()),
             Bug::IgnoresLinks => w.etcd.links.0.clear(),
             Bug::OverlooksProgress => w.host.server.lifetime.is_catching_up = false,
             Bug::OverlooksDeletedFiles => w.host.disk.deleted = None,
@@ -182,4 +187,23 @@ fn advice_that_ignores_the_links_is_caught() {
     model.bug = Some(Bug::IgnoresLinks);
     model.break_link([1, 2], Dropped::Everything);
     model.hook(1);
+}
+
+#[test]
+fn an_active_status_beside_a_due_restart_is_caught() {
+    assert_caught(bug(Bug::OverlooksDueRestart), &[ChangeOption, Hook(0)], "while its restart is due");
+}
+
+/// The action is killed right after its fence.
+const CANCELED_RESTORE: [Op; 6] = [Restore(0), Advance(0), Advance(0), Advance(0), Advance(0), KillHook(0)];
+
+#[test]
+fn an_active_status_beside_a_fence_is_caught() {
+    let ops = [&CANCELED_RESTORE[..], &[Hook(1)]].concat();
+    assert_caught(bug(Bug::OverlooksFence), &ops, "although it sees a fence");
+}
+
+#[test]
+fn an_active_status_after_a_canceled_restore_is_caught() {
+    assert_caught(bug(Bug::RestoreSetsNoStatus), &CANCELED_RESTORE, "during its unfinished restore");
 }

@@ -59,6 +59,7 @@ impl Model {
         self.retry_starts();
         self.clients.watch(&self.servers);
         self.watch_pauses();
+        self.watch_restore_status();
         pace
     }
 
@@ -132,6 +133,7 @@ impl Model {
 
     fn end(&mut self, w: &World, run: &Run, status: Reason) -> Pace {
         let status = alarm_first(w, status);
+        self.watch_final_status(w, &status);
         self.judge_advice(w, &status.to_string());
         self.watch_lag_status(w, &status);
         let fails = why_hook_fails(w, &status).is_some();

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use etcd_charm_ports::etcd::read_config;
 
 use super::acting::cluster;
+use super::bugs::Bug;
 use super::deed::{Deed, Restore};
 use super::following::Answer;
 use super::model::Model;
@@ -28,8 +29,11 @@ impl Model {
                 let kept =
                     PathBuf::from(format!("{}/member.before-restore-{}", w.host.disk.place.data, self.now_s));
                 let token = format!("restored-{}", self.now_s);
-                let Swap { journal, fence } =
+                let Swap { status, journal, fence } =
                     restore_plan::swap(&w, &heard(self, &w), &plan, kept, token).ok()?;
+                if self.bug != Some(Bug::RestoreSetsNoStatus) {
+                    self.units.get_mut(&number)?.told = Some(status);
+                }
                 self.set_journal(number, Some(journal));
                 Restore::Fence(plan, fence)
             }
