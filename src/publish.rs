@@ -9,6 +9,7 @@ use std::fmt;
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::juju::{RelationId, Status, StatusKind, Tools};
+use etcd_charm_rules::decide::backups::refused_store;
 use etcd_charm_rules::decide::reports::application_status;
 use etcd_charm_rules::decide::reports::publication::{self, Publication};
 use etcd_charm_rules::options::CertificateAuthority;
@@ -76,7 +77,7 @@ pub async fn publish(mut world: World, mut reason: Reason, tools: &Tools) -> Res
     if let Some(version) = &publication.version {
         tools.workload_version_set(version).await.context("cannot set the workload version")?;
     }
-    statuses(&world, &reason.status(), tools).await?;
+    statuses(&world, &refused_store::shown(&world, &reason).status(), tools).await?;
     Ok(Published::Told(Box::new(world), reason))
 }
 

@@ -12,7 +12,7 @@ use etcd_charm_ports::paths::backups::{
 };
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::state::StateFile;
-use etcd_charm_rules::world::backups::{BackupReport, BackupService, Location, Settings};
+use etcd_charm_rules::world::backups::{BackupReport, BackupService, Location, Settings, StoreCheck};
 
 use crate::observe;
 
@@ -50,8 +50,8 @@ pub(super) async fn start(settings: &Settings, running: Option<&BackupService>) 
     };
     // The trial run uses a unit file without the directory: a share that hangs would hold up the hook.
     host::BACKUPS.start(&unit(share), &unit(None), prepare).await?;
-    if running.is_some_and(|service| service.will_have_notice(settings)) {
-        await_backup_report(|_| true).await;
+    if running.is_none_or(|service| service.will_have_notice(settings)) {
+        await_backup_report(|report| report.store_check != StoreCheck::Pending).await;
     }
     Ok(())
 }

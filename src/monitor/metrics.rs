@@ -179,6 +179,7 @@ mod tests {
     #[test]
     fn ages_grow_while_the_backup_service_is_silent() {
         let figures = Figures {
+            is_lag_known: true,
             backup_s: Some(900),
             due_s: Some(1500),
             behind_s: 3,

@@ -11,6 +11,7 @@
 //! - `lagging_member`: how does a unit whose member falls behind let another one take over?
 //! - `jobs`: who does the long work, and when?
 //! - `pruning`, `retention_delay` and `early_cut`: what is deleted, and when?
+//! - `store_check`: do the store's present location and credentials work?
 //! - `previous_stores`: have the backups followed a move to another store?
 //! - `trouble` and `report`: how healthy are the backups?
 
@@ -31,6 +32,7 @@ mod retention_delay;
 pub(crate) mod reversion;
 mod role;
 pub(crate) mod saved_state;
+mod store_check;
 #[cfg(test)]
 pub(super) mod tests;
 pub(crate) mod trouble;
@@ -38,7 +40,7 @@ mod uploads;
 pub(crate) mod view;
 
 use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion};
-use etcd_charm_rules::world::backups::Settings;
+use etcd_charm_rules::world::backups::{Settings, StoreFailure};
 
 use self::clocks::{ClockReading, TimeRange};
 use self::divergence::ComparisonStart;
@@ -95,6 +97,8 @@ pub(crate) struct Coordinator {
     listings: ListingSchedule,
     /// What the last successful listing has shown.
     findings: Option<Findings>,
+    /// Why the first listing with the present location and credentials has last failed.
+    store_failure: Option<StoreFailure>,
     /// The store's tip, if the member has proved to have it and has been at a later revision ever since.
     proved_tip: Option<Tip>,
     /// Since when the listings have shown that nobody brings this member's writes to the store.
@@ -125,6 +129,7 @@ impl Coordinator {
             compared: None,
             listings,
             findings: None,
+            store_failure: None,
             proved_tip: None,
             vacant_since: None,
             recorder: Recorder::Idle,

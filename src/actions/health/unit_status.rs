@@ -52,9 +52,14 @@ impl UnitStatus {
         Status::full_message(&self.stored.message)
     }
 
+    /// A refused backup store blocks the unit, but is no fault of the cluster.
+    fn reports_no_fault(&self) -> bool {
+        self.stored.is_active() || self.facts.is_cluster_healthy
+    }
+
     /// The problem that the last hook has reported, if any.
     pub fn reported(&self) -> Option<Reported> {
-        if !self.is_from_hook || self.stored.is_active() || self.message().is_empty() {
+        if !self.is_from_hook || self.reports_no_fault() || self.message().is_empty() {
             return None;
         }
         Some(Reported { message: self.message().into(), is_observable: self.facts.is_observable })
@@ -74,7 +79,7 @@ impl UnitStatus {
     /// Shows the failure in the status, unless a hook has reported a problem there.
     pub async fn block(&mut self, diagnosis: &Diagnosis, why: &str, tools: &Tools) {
         let is_own = !self.is_from_hook && self.stored.state == "blocked";
-        if !self.stored.is_active() && !is_own {
+        if !self.reports_no_fault() && !is_own {
             return;
         }
         let diagnosed = diagnosis.status.clone().filter(|reason| reason.kind() == StatusKind::Blocked);

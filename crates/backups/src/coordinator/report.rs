@@ -37,6 +37,7 @@ impl Coordinator {
             figures: self.figures(),
             pending_retention: self.pending_retention(),
             lost_writes: self.lost_writes(),
+            store_check: self.store_check(),
         }
     }
 
@@ -57,6 +58,7 @@ impl Coordinator {
             backup_s: full.map(|full| self.local_seconds(full.id.at)),
             due_s: self.full_backup_due().map(|due| self.local_seconds(due)),
             behind_s: self.saved.lag.at_least().as_secs(),
+            is_lag_known: self.settings.has_log() && self.is_lag_known(),
             is_lost: self.misses_backups() || self.is_marked_lost(),
             drill: drill.map(|drill| (self.local_seconds(drill.at), drill.has_passed)),
         }
@@ -87,6 +89,12 @@ impl Coordinator {
         }
         let state = if self.view().is_some() { "none" } else { "unknown" };
         if has_key { state.to_owned() } else { format!("{state} (needs backup_identity)") }
+    }
+
+    /// A lag that is too long to be confirmed is known as long as the store can be listed.
+    fn is_lag_known(&self) -> bool {
+        let is_current = self.saved.lag.at_most(self.now()).is_some_and(|lag| lag < UNCONFIRMED_MAX);
+        is_current || (self.saved.lag.at_least() >= BEHIND_AFTER && !self.is_store_silent())
     }
 
     fn log_in_words(&self) -> String {

@@ -12,6 +12,7 @@ use super::lag::Lag;
 use super::previous_stores::PreviousStore;
 use super::retention_delay::RetentionDelay;
 use super::reversion::Reversion;
+use super::store_check::StoreAccess;
 use crate::catalog::Source;
 use crate::catalog::retention::Window;
 use crate::format::names::{Full, Origin, Point, Segment, TimelineId, Tip};
@@ -57,6 +58,8 @@ pub struct SavedState {
     pub(super) retention_applied_by: Option<Point>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) reversion: Option<Reversion>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) store_access: Option<StoreAccess>,
 }
 
 /// A timeline that this unit has founded.
@@ -139,6 +142,9 @@ impl SavedState {
         }
         self.tick(now);
         let is_other_store = self.store.place != place(settings);
+        let access = StoreAccess::resume(self.store_access.take(), settings, !is_other_store);
+        let is_unlisted = !access.is_listed();
+        self.store_access = Some(access);
         if is_other_store {
             self.remember_previous_store(settings);
             self.store = KnownStore {
@@ -160,7 +166,7 @@ impl SavedState {
             self.lag = Lag::default();
             self.reversion = None;
         }
-        if has_booted || is_other || resumes_log {
+        if has_booted || is_other || resumes_log || is_unlisted {
             self.lag.doubt(self.now());
         }
         for own in &mut self.own_timelines {

@@ -188,13 +188,17 @@ impl Coordinator {
     fn why_unconfirmed(&self, unconfirmed: Duration) -> Warning {
         if self.member.is_none() {
             Warning::MemberSilent
-        } else if self.findings.as_ref().is_none_or(|findings| self.now() >= findings.at + SILENT_AFTER) {
+        } else if self.is_store_silent() {
             Warning::StoreSilent(unconfirmed)
         } else if self.lacks_full_backup() {
             Warning::NoFullBackup
         } else {
             Warning::LogBehind
         }
+    }
+
+    pub(super) fn is_store_silent(&self) -> bool {
+        self.findings.as_ref().is_none_or(|findings| self.now() >= findings.at + SILENT_AFTER)
     }
 
     fn is_drill_overdue(&self, has_key: bool) -> bool {

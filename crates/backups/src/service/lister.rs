@@ -9,7 +9,7 @@ use crate::catalog::{Manifest, Source, audit, history};
 use crate::coordinator::{Audit, Found, ListingStart, view};
 use crate::format::names::{Full, LOST, MEMBER};
 use crate::member;
-use crate::store::Store;
+use crate::store::{self, Store};
 
 /// Lists the store, and keeps what the listings have found so far. The lock keeps a listing from replacing what a
 /// later one has found.
@@ -66,8 +66,27 @@ impl<'a> Lister<'a> {
         self.mark(&known.source).await
     }
 
+    /// Tries new settings with a single list request, because a hook waits for the result and a complete listing can
+    /// take minutes.
+    async fn check_store(&self) -> Result<()> {
+        let shared = self.shared;
+        let listed = async { shared.store()?.children(&shared.settings.source).await }.await;
+        match &listed {
+            Ok(_) => shared.coordinator().store_check_passes(),
+            Err(error) => {
+                let why = format!("{error:#}").replace(char::is_control, " ");
+                let problem = store::problem_of(error).unwrap_or_default();
+                shared.coordinator().store_check_fails(why, problem, store::denies_access(error));
+            }
+        }
+        listed.map(drop)
+    }
+
     async fn look(&self, known: &mut Known, start: ListingStart) -> Result<()> {
         let shared = self.shared;
+        if shared.coordinator().needs_store_check() {
+            self.check_store().await?;
+        }
         let store = &*shared.store()?;
         listing::poll(store, &mut known.source, start.scope).await?;
         let source = &known.source;

@@ -11,6 +11,23 @@ use super::{CallFailed, NO_STORE, NoDirectory, StoreFull, TimedOut};
 const WRONG_CREDENTIALS: [&str; 5] =
     ["InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken", "AuthenticationFailed"];
 
+/// The codes with which S3 and Azure deny access to valid credentials.
+const ACCESS_DENIED: [&str; 5] = [
+    "AccessDenied",
+    "AllAccessDisabled",
+    "AuthorizationFailure",
+    "AuthorizationPermissionMismatch",
+    "AccountIsDisabled",
+];
+
+/// Whether a bucket or container has rejected the credentials, denied access, or does not exist. Other refusals, such
+/// as `SlowDown`, may end without the operator.
+pub(crate) fn denies_access(error: &Error) -> bool {
+    let Some(failed) = error.downcast_ref::<CallFailed>() else { return false };
+    let mut codes = WRONG_CREDENTIALS.iter().chain(&ACCESS_DENIED).chain(&NO_STORE);
+    failed.route.is_some() && codes.any(|code| failed.cause.contains(code))
+}
+
 /// The kind of this error, if it comes from a store or from a lack of disk space.
 pub(crate) fn problem_of(error: &Error) -> Option<BackupProblem> {
     if error.is::<NoSpace>() || error.is::<StoreFull>() {

@@ -6,6 +6,7 @@
 
 pub(crate) mod encryption;
 pub mod notices;
+pub mod refused_store;
 
 use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::quota_bytes;
@@ -23,7 +24,7 @@ use crate::relations::s3::{self, Bucket};
 use crate::relations::{Changes, Endpoint};
 use crate::state::recovery::Recovery;
 use crate::step::{Step, StepKind};
-use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, WAITING_S};
+use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, StoreCheck, WAITING_S};
 use crate::world::{Reading, Related, World, recoveries};
 
 /// Why the service's settings cannot be known now.
@@ -102,11 +103,12 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     // A status stays until the next hook. So trouble that a recent start may explain is shown only in `update-status`.
     let lasts = |service: &&BackupService| {
         w.event == Event::UpdateStatus
-            || service.report.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
+            || service
+                .report
+                .as_ref()
+                .is_none_or(|it| it.is_critical || !it.may_pass || it.store_check != StoreCheck::Passed)
     };
-    let provider = w.related.iter().find(|related| related.endpoint.offers_store());
-    let provider = provider.map_or("backup_directory", |related| &related.application);
-    let reported = || w.host.daemons.backups.as_ref().filter(lasts)?.trouble_with(provider, w.now_s);
+    let reported = || w.host.daemons.backups.as_ref().filter(lasts)?.trouble_with(provider(w), w.now_s);
     let waiting = || Some(BackupTrouble::LogWaits { until: times::text(drop_s(w)? * 1000)[..10].to_owned() });
     let failed = failed.map(|report| BackupTrouble::Reported {
         report,
@@ -114,6 +116,12 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     });
     let trouble = failed.or_else(unsettled).or_else(reported).or_else(|| missing_key(w)).or_else(waiting)?;
     Some(Warning::Backups { trouble })
+}
+
+/// The application or the option that configures the store.
+fn provider(w: &World) -> &str {
+    let related = w.related.iter().find(|related| related.endpoint.offers_store());
+    related.map_or("backup_directory", |related| &related.application)
 }
 
 /// What the application asks of the provider of a store.

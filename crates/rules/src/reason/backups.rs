@@ -23,6 +23,11 @@ reasons! {
         Active: "the backup service is failing: see journalctl -u etcd-backup",
         meaning: "The backup service has stopped reporting its state, so recent writes may not be backed up.",
         remedy: "Fix the error shown by `journalctl -u etcd-backup`. systemd keeps restarting the service.";
+    NotListed
+        Active: "the store has not responded yet: check it and the network",
+        meaning: "The location or the credentials of the backup store have changed, and the store has not \
+            responded to the first listing.",
+        remedy: "Run the `health` action, which shows the error once the request has timed out.";
     TwoStores { provider: String = "s3-integrator" }
         Active: "there are two stores: reset backup_directory, or remove the relation to {provider}",
         short: "there are two stores",

@@ -163,6 +163,18 @@ reasons! {
         short: "recover-quorum was interrupted, and etcd stays stopped",
         meaning: "The recovery can be neither finished nor rolled back. etcd stays stopped.",
         remedy: "Fix the cause. The charm retries in every hook.";
+    StoreRefused {
+        why: String = "cannot list the backup store: … (check the integrator's keys): …",
+        unit: String = "etcd/0",
+        cluster: String = "Healthy with 3 known peers",
+        summary: Short
+    }
+        Blocked: "No backups: {why}; to check again: juju exec --unit {unit} hooks/update-status; etcd: {cluster}",
+        short_from: summary.clone(),
+        meaning: "The backup store rejects the credentials, denies access, or has no such bucket, and this location \
+            and these credentials have never worked on this unit. etcd is healthy, and all operations still work.",
+        remedy: "Correct the integrator's options. If you change only the store, for example by creating the bucket, \
+            no hook runs: run the command in the status.";
     NoSpace
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action",
         meaning: "The database has reached its quota, so etcd rejects writes.",

@@ -45,17 +45,35 @@ impl BackupService {
                 report: report.to_string(),
                 summary: report.problem.short(provider),
             }),
+            Some(BackupReport { store_check: StoreCheck::Failed(failure), .. }) => {
+                Some(BackupTrouble::Reported {
+                    report: failure.why.clone(),
+                    summary: failure.problem.short(provider),
+                })
+            }
+            Some(report) if report.store_check == StoreCheck::Pending => Some(BackupTrouble::NotListed),
             Some(report) if report.well_until_s.is_none_or(|until_s| now_s <= until_s) => None,
             _ if self.state.up_s.is_some_and(|up_s| up_s < STARTING_S) => None,
             _ => Some(BackupTrouble::Silent),
         }
     }
 
-    /// Whether the first report after a restart with these settings may have a warning that the status must show.
+    /// The refusal of a store that has never worked with the present settings.
+    pub fn refusal(&self, now_s: u64) -> Option<&StoreFailure> {
+        match &self.report.as_ref().filter(|report| report.is_fresh(now_s))?.store_check {
+            StoreCheck::Failed(failure) if failure.needs_correction => Some(failure),
+            StoreCheck::Failed(_) | StoreCheck::Pending | StoreCheck::Passed => None,
+        }
+    }
+
+    /// Whether the status must wait for a report after a restart with these settings, because that may have a warning.
     pub fn will_have_notice(&self, settings: &Settings) -> bool {
         let is_lower =
             self.settings.as_ref().is_some_and(|old| !settings.retention().covers(old.retention()));
-        is_lower || self.report.as_ref().is_some_and(BackupReport::has_notice)
+        let is_new_store = self.settings.as_ref().is_none_or(|old| old.location != settings.location);
+        let had_warning =
+            |report: &BackupReport| report.has_notice() || report.store_check != StoreCheck::Passed;
+        is_lower || is_new_store || self.report.as_ref().is_some_and(had_warning)
     }
 
     /// Whether every write that is a minute old is known to be in the store, and nothing else is wrong.
@@ -205,6 +223,34 @@ pub struct BackupReport {
     pub pending_retention: Option<PendingRetention>,
     /// The cluster has returned to an earlier revision within the last day.
     pub lost_writes: Option<LostWrites>,
+    /// Whether the store has been listed since its location or credentials last changed.
+    #[serde(default)]
+    pub store_check: StoreCheck,
+}
+
+/// The result of listing the store for the first time with the present location and credentials.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StoreCheck {
+    /// A listing has succeeded. Reports of earlier releases count as this.
+    #[default]
+    Passed,
+    /// No listing has ended yet.
+    Pending,
+    /// Every listing has failed so far.
+    Failed(StoreFailure),
+}
+
+/// Why the first listing of a store fails.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct StoreFailure {
+    /// The error, with its next step.
+    pub why: String,
+    /// The kind of that error.
+    pub problem: BackupProblem,
+    /// The store refuses access, and this location and these credentials have never worked on this unit.
+    pub needs_correction: bool,
 }
 
 impl BackupReport {
@@ -242,6 +288,9 @@ pub struct Figures {
     pub due_s: Option<u64>,
     /// How far the log is behind, in seconds.
     pub behind_s: u64,
+    /// A recent listing has confirmed `behind_s`, which is otherwise only a lower bound.
+    #[serde(default)]
+    pub is_lag_known: bool,
     /// The store has lost all backups.
     #[serde(default)]
     pub is_lost: bool,

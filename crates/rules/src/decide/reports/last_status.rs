@@ -4,6 +4,7 @@ use etcd_charm_ports::juju::StatusKind;
 use serde::{Deserialize, Serialize};
 
 use super::warnings;
+use crate::decide::backups::refused_store;
 use crate::event::Event;
 use crate::reason::{CertificateReason, Flag, Reason, Warning};
 use crate::world::{Attempts, World};
@@ -18,6 +19,9 @@ pub struct LastStatus {
     pub is_observable: bool,
     /// The `health` action has set the status, and its next success replaces it.
     pub is_from_health: bool,
+    /// The cluster was healthy. The status is then `active`, or `blocked` only because of the backup store.
+    #[serde(default)]
+    pub is_cluster_healthy: bool,
     parts: Vec<Part>,
     /// The warnings about work that has failed in the hook, which an action cannot observe.
     pub failed_work: Vec<String>,
@@ -48,7 +52,8 @@ impl LastStatus {
         let is_from_publishing =
             |part: &Reason| matches!(part, Reason::Certificate(NotSigned { .. } | NotShared { .. }));
         LastStatus {
-            message: reason.status().line(),
+            message: refused_store::shown(w, reason).status().line(),
+            is_cluster_healthy: reason.kind() == StatusKind::Active,
             is_observable: !depends_on_hook && !reason.parts().into_iter().any(is_from_publishing),
             is_from_health: false,
             parts: parts(reason),
