@@ -41,6 +41,7 @@ use etcd_charm_rules::world::{
 };
 pub use heard::heard;
 pub use juju::{Facts, asked_again, facts};
+pub(crate) use kept::settled_path;
 pub use links::links_now;
 pub use place::{adopted_version, configured_room, has_users, old_records};
 pub(crate) use service::time_to_read;

@@ -9,11 +9,11 @@ use etcd_charm_ports::{times, tls};
 use etcd_charm_rules::decide::access::listing::{self, Listed};
 use etcd_charm_rules::decide::access::people;
 use etcd_charm_rules::decide::ca_schedule;
-use etcd_charm_rules::relations::access::AccessList;
+use etcd_charm_rules::relations::access::{AccessList, Holder};
 use etcd_charm_rules::world::{Reading, World};
 use serde::{Deserialize, Serialize};
 
-use super::report::{Report, Results};
+use super::report::{Report, Results, grouped};
 use crate::servers::Servers;
 use crate::{observe, sealing};
 
@@ -35,9 +35,11 @@ pub(super) async fn list(world: &World) -> Report {
     let clients = listing::clients(world, &users);
     let commands =
         BTreeSet::from_iter(clients.iter().filter_map(|client| client.command_to_admit(&world.unit)));
+    let expiry = earliest_expiry(world, &clients);
     let mut lines = Vec::from_iter(clients.into_iter().map(|client| line(world, client)));
     lines.sort();
     let mut results = Results::from([("count".to_owned(), lines.len().to_string())]);
+    results.extend(expiry);
     if listing::admits_others(world) {
         lines.push("and anyone with a certificate from the server CA".to_owned());
     }
@@ -50,6 +52,17 @@ pub(super) async fn list(world: &World) -> Report {
         results.insert("to-give-full-access".to_owned(), Vec::from_iter(commands).join("\n"));
     }
     Report::of(results)
+}
+
+/// The named client whose access ends first, for scripts. Nobody renews such a certificate automatically.
+fn earliest_expiry(world: &World, clients: &[Listed]) -> Results {
+    let named = clients.iter().filter(|client| client.holder == Holder::Person);
+    let ends = named.filter_map(|client| {
+        let until = ca_schedule::admitted_until(world, client.certificate.as_ref()?, client.holder);
+        Some((until.at_s, &client.handle))
+    });
+    let Some((at_s, name)) = ends.min() else { return Results::new() };
+    grouped("earliest-expiry", [("name", name.clone()), ("time", times::rfc_3339(at_s))])
 }
 
 /// One line of `list-clients`: the client's name, its kind, its rights, and when its certificate ends.

@@ -163,7 +163,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     tell_others(call).await?;
     results.insert("summary".to_owned(), format!("Restored {summary}"));
     let optional = [
-        ("restore.old-data", (!journal.from_nothing).then(|| journal.kept.display().to_string())),
+        ("restore.old-data", (!journal.from_nothing).then(|| observe::settled_path(&journal.kept))),
         ("restore.backup", saved.map(|saved| saved.display().to_string())),
         ("restore.warning", (!warnings.is_empty()).then(|| warnings.join("; "))),
     ];

@@ -44,6 +44,18 @@ pub(super) fn kept(place: &Place) -> Kept {
     Kept { copies, percent: disks.values().map(percent).max().unwrap_or(0) }
 }
 
+/// Where a copy that was just set aside will be once the unit's hooks have run. A hook may have moved it already.
+pub(crate) fn settled_path(copy: &Path) -> String {
+    // The snap's data directory is a link, which `device` does not follow.
+    let disk = copy.parent().and_then(|directory| device(&directory.canonicalize().ok()?));
+    let is_near = disk == device(Path::new(state::HOME));
+    let kept = KeptCopy { path: copy.display().to_string(), bytes: 0, is_near };
+    match copy.file_name() {
+        Some(name) if kept.will_be_moved() => format!("{}/{}", state::kept(), name.display()),
+        _ => kept.path,
+    }
+}
+
 /// The snap's inactive revisions. An operator's `data-dir` may lie in the directory of one, which is then left out.
 pub(super) fn inactive_revisions(place: &Place) -> anyhow::Result<Vec<InactiveRevision>> {
     let data = Path::new(paths::REVISIONS);

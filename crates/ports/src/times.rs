@@ -19,6 +19,11 @@ pub fn text(at_ms: u64) -> String {
     shown.unwrap_or_else(|| text(0))
 }
 
+/// A time in seconds since 1970 for scripts, as `2026-12-26T05:00:00Z`.
+pub fn rfc_3339(at_s: u64) -> String {
+    date_and_time(at_s, ':').map_or_else(|| rfc_3339(0), |(date, time)| format!("{date}T{time}Z"))
+}
+
 /// A time in seconds since 1970 until which somebody has to act, as `2026-12-26 05:00:00 UTC`.
 pub fn deadline(at_s: u64) -> String {
     date_and_time(at_s, ':').map_or("further notice".to_owned(), |(date, time)| format!("{date} {time} UTC"))

@@ -10,7 +10,7 @@ use futures_util::TryFutureExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::Opened;
-use crate::actions::report::{Report, Results};
+use crate::actions::report::{Report, Results, grouped};
 use crate::actions::snapshot::target::telling;
 
 /// The most lines of output. Juju keeps an action's results in one document of limited size.
@@ -28,8 +28,8 @@ pub(in crate::actions) async fn run(host: &Host, given: &Parameters, tools: &Too
         ("source".to_owned(), opened.settings.source.clone()),
     ]);
     let listed = telling(Box::pin(describe(&opened, &given.source)), opened.store.progress(), tools).await;
-    let mut lines = match listed {
-        Ok(lines) => lines,
+    let Listing { mut lines, values } = match listed {
+        Ok(listing) => listing,
         Err(error) => return Ok(Report::ended(results, Err(error))),
     };
     if lines.len() > LINES_MAX {
@@ -38,17 +38,45 @@ pub(in crate::actions) async fn run(host: &Host, given: &Parameters, tools: &Too
     }
     let output = if lines.is_empty() { "there are no backups".to_owned() } else { lines.join("\n") };
     results.insert("output".to_owned(), output);
+    results.extend(values);
     Ok(Report::of(results))
 }
 
-/// The lines for the `named` source, or for all if that is empty.
-async fn describe(opened: &Opened<'_>, named: &str) -> Result<Vec<String>> {
+struct Listing {
+    lines: Vec<String>,
+    /// The results for scripts, which describe only the named source, or else this application's.
+    values: Results,
+}
+
+fn values(inventory: &Inventory) -> Results {
+    let mut values = Results::new();
+    if let Some(id) = inventory.newest_backup() {
+        let all =
+            [("id", id.to_string()), ("revision", id.revision.to_string()), ("time", id.at.to_string())];
+        values.extend(grouped("newest-backup", all));
+    }
+    if let Some(range) = inventory.restorable() {
+        let all = [
+            ("from-revision", range.from.revision.to_string()),
+            ("from-time", range.from.at.to_string()),
+            ("to-revision", range.to.revision.to_string()),
+            ("to-time", range.to.at.max(range.from.at).to_string()),
+        ];
+        values.extend(grouped("range", all));
+    }
+    values
+}
+
+/// Describes the `named` source, or all if that is empty.
+async fn describe(opened: &Opened<'_>, named: &str) -> Result<Listing> {
     let Opened { settings, store } = opened;
     let whose = if named.is_empty() { Whose::Own(&settings.source) } else { Whose::Named(named) };
     let first = request::find(store, whose, None, Depth::All).await?;
-    let mut lines = Inventory::of(store, first).await?.lines(Some(&settings.source));
+    let inventory = Inventory::of(store, first).await?;
+    let mut lines = inventory.lines(Some(&settings.source));
+    let values = values(&inventory);
     if !named.is_empty() {
-        return Ok(lines);
+        return Ok(Listing { lines, values });
     }
     // What others have put into the store must not hide this application's backups, nor one another's.
     let names = listing::sources(store).await.unwrap_or_else(|error| {
@@ -66,5 +94,5 @@ async fn describe(opened: &Opened<'_>, named: &str) -> Result<Vec<String>> {
             }
         }
     }
-    Ok(lines)
+    Ok(Listing { lines, values })
 }

@@ -1,11 +1,11 @@
 //! The results of the `health` action about this unit: its certificates, disks, backups and access settings.
 
-use etcd_charm_ports::{clock, etcd, host};
+use etcd_charm_ports::{clock, etcd, host, times};
 use etcd_charm_rules::decide::access::expiry;
 use etcd_charm_rules::decide::reports::{checkup, status, warnings};
 use etcd_charm_rules::relations::port_trust::Anchor;
 use etcd_charm_rules::world::World;
-use etcd_charm_rules::world::backups::BackupReport;
+use etcd_charm_rules::world::backups::{BackupReport, Figures};
 
 use super::section::{Concern, Section};
 use crate::actions::backups::NO_STORE;
@@ -107,7 +107,21 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
     if let Some(BackupReport { last_backup, log, last_drill, .. }) = service.report.clone() {
         all.extend([("last-backup", last_backup), ("log", log), ("last-drill", last_drill)]);
     }
+    if let Some(report) = service.report.as_ref().filter(|report| report.is_fresh(now_s)) {
+        all.extend(backup_values(&report.figures));
+    }
     all
+}
+
+/// The figures for scripts. An unknown one is omitted.
+fn backup_values(figures: &Figures) -> impl Iterator<Item = (&'static str, String)> {
+    let all = [
+        ("last-backup-time", figures.backup_s.map(times::rfc_3339)),
+        ("last-drill-time", figures.drill.map(|(at_s, _)| times::rfc_3339(at_s))),
+        ("last-drill-passed", figures.drill.map(|(_, has_passed)| has_passed.to_string())),
+        ("log-lag-seconds", figures.is_lag_known.then(|| figures.behind_s.to_string())),
+    ];
+    all.into_iter().filter_map(|(key, value)| Some((key, value?)))
 }
 
 /// Whom this unit's ports trust.

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::history::{self, History};
 use super::keys::Legend;
-use super::overview::{self, Range};
+use super::overview::{self, Kind, Range};
 use super::{Manifests, Source, listing};
-use crate::format::names::{Drill, Full, TimelineId};
+use crate::format::names::{Drill, Full, Point, TimelineId};
 use crate::store::Store;
 
 /// What one application has in a store.
@@ -58,6 +58,24 @@ impl Inventory {
 
     pub fn is_empty(&self) -> bool {
         self.histories.is_empty()
+    }
+
+    /// The newest full backup of the newest history that can be restored.
+    pub fn newest_backup(&self) -> Option<Point> {
+        let is_usable =
+            |full: &&Full| self.manifests.contains_key(full) && self.source.failed_drill(full).is_none();
+        self.histories
+            .last()?
+            .fulls
+            .iter()
+            .filter(|full| full.is_whole())
+            .rfind(is_usable)
+            .map(|full| full.id)
+    }
+
+    /// The last range without a gap that the newest history can restore.
+    pub fn restorable(&self) -> Option<Range> {
+        self.histories.last()?.ranges.iter().rfind(|range| matches!(range.kind, Kind::Restorable)).copied()
     }
 
     /// Each history with its full backups and ranges, then the keys and the last drill. `own` is the source that asks.

@@ -196,8 +196,8 @@ mod tests {
 
     #[test]
     fn only_the_keys_of_a_key_file_are_passed_on() {
-        let key = age::secrecy::ExposeSecret::expose_secret(&age::x25519::Identity::generate().to_string())
-            .to_owned();
+        let key =
+            age::secrecy::ExposeSecret::expose_secret(&age::pq::Identity::generate().to_string()).to_owned();
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), format!("password=hunter2\nkey={key}\n")).unwrap();
         assert_eq!(read_key_file(file.path().to_str().unwrap()), KeyFileContent::Keys(Secret(key)));

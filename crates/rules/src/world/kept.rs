@@ -1,6 +1,8 @@
 //! Copies of data that were set aside on this machine. Only an operator deletes them. Invariant: the data in
 //! use is never among them.
 
+use etcd_charm_ports::paths::DATA;
+
 use super::SetAside;
 
 /// One copy.
@@ -15,6 +17,11 @@ pub struct KeptCopy {
 }
 
 impl KeptCopy {
+    /// Whether a hook moves this copy out of the directory that snapd copies at every refresh.
+    pub fn will_be_moved(&self) -> bool {
+        self.is_near && self.path.strip_prefix(DATA).is_some_and(|rest| rest.starts_with('/'))
+    }
+
     /// Whether it is the data of a member that the cluster no longer has. Only its name records that.
     pub fn is_of_removed_member(&self) -> bool {
         self.path.contains(&format!("/member.{}-", SetAside::MemberRemoved.label()))

@@ -35,12 +35,12 @@ mod tests {
     use etcd_charm_ports::juju::StatusKind;
 
     use super::*;
-    use crate::decide::rig::worlds::cluster;
+    use crate::decide::rig::worlds::{settled, three};
     use crate::reason::BackupProblem;
     use crate::world::backups::{BackupReport, BackupService, StoreCheck, StoreFailure};
 
     fn with_failure(needs_correction: bool) -> World {
-        let mut w = cluster(3);
+        let mut w = settled(0, &three());
         let problem = BackupProblem::CredentialsRejected;
         let store_check =
             StoreCheck::Failed(StoreFailure { why: "wrong key".into(), problem, needs_correction });

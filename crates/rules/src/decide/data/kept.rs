@@ -1,12 +1,10 @@
 //! Copies that were set aside: moved out of the directory that snapd copies at every refresh, and reported
 //! when they take up much of the disk.
 
-use etcd_charm_ports::paths::DATA;
-
 use crate::decide::Next;
 use crate::reason::Warning;
 use crate::step::Step;
-use crate::world::{Host, KeptCopy, World};
+use crate::world::{Host, World};
 
 /// They are reported when they take more than this share of the disk, in percent.
 const REPORTED_ABOVE_PERCENT: u64 = 10;
@@ -14,9 +12,7 @@ const REPORTED_ABOVE_PERCENT: u64 = 10;
 /// Only while the member serves, since nothing can then need a copy back in its old place.
 pub(crate) fn next(w: &World) -> Option<Next> {
     w.own_voter().filter(|_| w.host.half_done().is_none())?;
-    let is_in_the_way =
-        |copy: &&KeptCopy| copy.path.strip_prefix(DATA).is_some_and(|rest| rest.starts_with('/'));
-    let movable = w.host.disk.kept.copies.iter().filter(|copy| copy.is_near).filter(is_in_the_way);
+    let movable = w.host.disk.kept.copies.iter().filter(|copy| copy.will_be_moved());
     let paths: Vec<String> = movable.map(|copy| copy.path.clone()).collect();
     if paths.is_empty() { None } else { Next::unless_failed(w, Step::PutAway(paths)) }
 }
@@ -30,6 +26,7 @@ pub(crate) fn note(host: &Host) -> Option<Warning> {
 
 #[cfg(test)]
 mod tests {
+    use crate::world::KeptCopy;
     use etcd_charm_ports::etcd::ClusterId;
 
     use super::*;

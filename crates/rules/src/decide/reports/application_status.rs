@@ -47,11 +47,11 @@ pub(super) fn record(w: &World) -> Changes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{cluster, first_hook};
+    use crate::decide::rig::worlds::{first_hook, settled, three};
     use crate::world::Leadership;
 
     fn recorded(source: Option<&str>) -> World {
-        let mut w = cluster(3);
+        let mut w = settled(0, &three());
         w.juju.leadership = Leadership::Leader;
         w.peers.application.remove(KEY);
         w.peers.application.extend(source.map(|source| (KEY.to_owned(), source.to_owned())));

@@ -3,7 +3,7 @@
 use etcd_charm_ports::etcd::LogEnd;
 use etcd_charm_ports::tls::{self, Authority, Validity};
 
-use super::{own_inquiry, publication};
+use super::{SLOW_RESTART, own_inquiry, publication, slow_restart};
 use crate::decide::rig::worlds::*;
 use crate::relations::Changes;
 use crate::relations::authority::OwnRequest;
@@ -287,11 +287,11 @@ fn the_consumers_of_a_unit_that_was_always_alone_are_inherited() {
 
 #[test]
 fn a_member_that_serves_after_a_boot_wakes_its_peers_once() {
-    let mut w = crate::decide::rig::worlds::cluster(3);
+    let mut w = settled(0, &three());
     w.booted_s = Some(w.now_s - 30);
     w.peers.own.insert(SLOW_RESTART.into(), (w.now_s - 31).to_string());
     let mut down = w.clone();
-    down.etcd.own_server = crate::world::OwnServer::Down;
+    down.etcd.own_server = OwnServer::Down;
     assert_eq!(slow_restart(&down), None);
 
     let (key, value) = slow_restart(&w).unwrap();
