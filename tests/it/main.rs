@@ -70,6 +70,7 @@ mod reporting;
 mod restoring;
 mod rotating;
 mod scaling;
+mod scripting;
 mod sim;
 mod snapshots;
 mod sources;

@@ -41,7 +41,7 @@ fn actions_are_those_of_actions_yaml() {
     let actions: Map<String, Value> = yaml_serde::from_str(include_str!("../../actions.yaml")).unwrap();
     let mut page = "# Actions\n\nGenerated from `actions.yaml` by `scripts/reference`. Run an action with `juju run UNIT ACTION \
                     [PARAMETER=VALUE…]`. If it fails, it says why and what to do, but `juju run` still exits with \
-                    0: see [actions in scripts](../index.md#actions-in-scripts).\n"
+                    0: see [actions in scripts](../how-to/automate.md#run-an-action).\n"
         .to_owned();
     for (name, action) in &actions {
         let _ = writeln!(page, "\n## {name}\n\n{}", cell(action));

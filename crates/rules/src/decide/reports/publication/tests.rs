@@ -289,7 +289,7 @@ fn the_consumers_of_a_unit_that_was_always_alone_are_inherited() {
 fn a_member_that_serves_after_a_boot_wakes_its_peers_once() {
     let mut w = settled(0, &three());
     w.booted_s = Some(w.now_s - 30);
-    w.peers.own.insert(SLOW_RESTART.into(), (w.now_s - 31).to_string());
+    w.juju.peers.own.insert(SLOW_RESTART.into(), (w.now_s - 31).to_string());
     let mut down = w.clone();
     down.etcd.own_server = OwnServer::Down;
     assert_eq!(slow_restart(&down), None);
