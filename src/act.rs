@@ -86,8 +86,8 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
     match step {
         Step::InstallSnap(source) => Ok(snap::install(source, world, tools).await?),
         Step::PrepareRelease { wanted, proxies } => release::prepare(wanted, proxies, world, tools).await,
-        Step::SwitchRelease(release) => release::switch(release, world).await,
-        Step::RemoveSnap => remove_snap::remove(world).await,
+        Step::SwitchRelease(release) => release::switch(release, world, tools).await,
+        Step::RemoveSnap => remove_snap::remove(world, tools).await,
         Step::WriteReleaseUnit(text) => Ok(release::write_unit(text, world).await?),
         Step::SetSnapd(options) => Ok(snap::set_snapd(options, world).await?),
         Step::HoldSnap => Ok(snap::hold(world).await?),
@@ -163,7 +163,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::WarnOfConfig => warning::give(Subject::Configuration, world).await,
         Step::WarnOfRelease => warning::give(Subject::Release, world).await,
         Step::StartService => snap::start_service(world).await,
-        Step::RestartService => restart::rolling_restart(world).await,
+        Step::RestartService => restart::rolling_restart(world, tools).await,
         Step::SwitchChannel(channel) => Ok(upgrade::follow(channel).await?),
         Step::UpgradeSnap { channel, target, minor, save_first } => {
             upgrade::to_channel(channel, target, *minor, *save_first, world, tools).await

@@ -21,7 +21,12 @@ pub async fn lock_for_pause(world: &World) -> Result<Lock, StepError> {
 }
 
 /// Transfers raft leadership to one of the candidates, and stops the server.
-pub async fn pause(leader_candidates: &[MemberId], is_forced: bool, world: &World) -> Result<()> {
+pub async fn pause(
+    leader_candidates: &[MemberId],
+    is_forced: bool,
+    world: &World,
+    tools: &Tools,
+) -> Result<()> {
     if let Err(error) = move_leadership(world, leader_candidates).await {
         tracing::warn!(%error, "could not transfer raft leadership; etcd will retry the transfer when it \
             stops");
@@ -29,7 +34,7 @@ pub async fn pause(leader_candidates: &[MemberId], is_forced: bool, world: &Worl
     if !is_forced {
         confirm_successor(world).await.context("the cluster cannot spare this member")?;
     }
-    reconcile::tell(Reason::stopping("Pausing etcd", &world.unit), &Tools::default()).await;
+    reconcile::tell(Reason::stopping("Pausing etcd", &world.unit), tools).await;
     // The record comes first, so that a server is not stopped if it cannot be kept down.
     StateFile::Paused.write_text("")?;
     snap::stop_service().await

@@ -35,7 +35,7 @@ pub(super) async fn prepare(
 
 /// Replaces a running server while the others are healthy, under their lock. If the new release does not
 /// serve, the previous one is put back.
-pub(super) async fn switch(new: &Release, world: &World) -> Result<(), StepError> {
+pub(super) async fn switch(new: &Release, world: &World, tools: &Tools) -> Result<(), StepError> {
     let releases = Releases::system();
     let switch = || {
         let switched = releases.switch_to(new);
@@ -59,7 +59,7 @@ pub(super) async fn switch(new: &Release, world: &World) -> Result<(), StepError
             let version: Version = new.version.parse().context("cannot tell the version of the release")?;
             let minor = version.minor_version();
             upgrade::check_adopted(minor, world).await?;
-            restart::under_restart_lock(world, async || {
+            restart::under_restart_lock("Switching etcd to another release", world, tools, async || {
                 warning::heed(Subject::Release, world).await?;
                 upgrade::leave_for(minor, is_first_on(world, minor), world).await?;
                 let target = Installation::Release(new.clone());

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::host::{self, Snap, files};
+use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::{RESTART_RULES, REVISIONS, STORAGE_RULES};
 use etcd_charm_rules::state::installation::{Installation, InstallationName};
 use etcd_charm_rules::state::upgrade::{Change, PendingUpgrade, RefusedUpgrade};
@@ -17,10 +18,10 @@ use super::{StepError, replace_etcd, restart, rollback, snap};
 /// On the same file system as [`REVISIONS`], so that one rename is enough.
 const SHELTER: &str = "/var/snap/.etcd-without-snap";
 
-pub(super) async fn remove(world: &World) -> Result<(), StepError> {
+pub(super) async fn remove(world: &World, tools: &Tools) -> Result<(), StepError> {
     // While snapd is busy or silent, etcd keeps running.
     replace_etcd::await_change(&Snap::new("etcd")).await?;
-    restart::under_restart_lock(world, async || {
+    restart::under_restart_lock("Removing the etcd snap", world, tools, async || {
         // Left by an earlier unit on this machine. This unit's data is not there yet.
         if Path::new(SHELTER).exists() {
             files::move_aside(SHELTER, "left").with_context(|| format!("cannot rename {SHELTER}"))?;

@@ -27,8 +27,9 @@ use crate::{observe, reconcile};
 
 /// Restarts one member at a time: take the cluster's lock, check that the others are healthy, transfer raft
 /// leadership, restart, wait until this member serves again. A single member just restarts.
-pub(super) async fn rolling_restart(world: &World) -> Result<(), StepError> {
-    rolling(world, RestartKind::Plain, Server::Stops, async || {
+pub(super) async fn rolling_restart(world: &World, tools: &Tools) -> Result<(), StepError> {
+    let server = Server::Stops { work: "Restarting etcd", tools };
+    rolling(world, RestartKind::Plain, server, async || {
         if tries_config(world) {
             warning::heed(Subject::Configuration, world).await?;
         }
@@ -43,10 +44,12 @@ pub(super) async fn rolling_restart(world: &World) -> Result<(), StepError> {
 
 /// Does the same for steps that change etcd or its data: never without a quorum.
 pub(super) async fn under_restart_lock(
+    work: &str,
     world: &World,
+    tools: &Tools,
     change: impl AsyncFnOnce() -> Result<(), StepError>,
 ) -> Result<(), StepError> {
-    rolling(world, RestartKind::Change, Server::Stops, change).await
+    rolling(world, RestartKind::Change, Server::Stops { work, tools }, change).await
 }
 
 /// Does the same for work during which the server runs but serves nothing.
@@ -58,21 +61,25 @@ pub(super) async fn while_running<T>(
 }
 
 /// Only a server that stops has to pass etcd's startup check, and so needs a comparison of the members' data.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Server {
-    Stops,
+#[derive(Clone, Copy)]
+enum Server<'a> {
+    /// The unit's status shows `work` from just before the stop.
+    Stops {
+        work: &'a str,
+        tools: &'a Tools,
+    },
     KeepsRunning,
 }
 
 async fn rolling<T>(
     world: &World,
     kind: RestartKind,
-    server: Server,
+    server: Server<'_>,
     restart: impl AsyncFnOnce() -> Result<T, StepError>,
 ) -> Result<T, StepError> {
     let restart = async || {
-        if server == Server::Stops {
-            reconcile::tell(Reason::stopping("Restarting etcd", &world.unit), &Tools::default()).await;
+        if let Server::Stops { work, tools } = server {
+            reconcile::tell(Reason::stopping(work, &world.unit), tools).await;
         }
         restart().await
     };
@@ -133,8 +140,8 @@ pub(super) async fn make_way(world: &World) -> Result<(), StepError> {
 }
 
 /// Compares the members' data if necessary, and then makes way.
-async fn prepare(world: &World, kind: RestartKind, server: Server) -> Result<(), StepError> {
-    if server == Server::Stops {
+async fn prepare(world: &World, kind: RestartKind, server: Server<'_>) -> Result<(), StepError> {
+    if matches!(server, Server::Stops { .. }) {
         check_others(world, kind).await?;
         compare_before(Planned::Stop, world).await?;
     }

@@ -10,7 +10,6 @@ use etcd_charm_ports::host::volume::{self, Content, MountUnit};
 use etcd_charm_ports::host::{self, Snap, directory, disk, files as host_files};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::{self, STORAGE, STORAGE_DATA, STORAGE_LABEL, STORAGE_OWNER, STORAGE_RULES};
-use etcd_charm_rules::reason::Reason;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::{Owner, Place, Reading, World, room};
 
@@ -102,9 +101,7 @@ pub(super) async fn move_data(
     directory::remove_if_exists(&partial).with_context(|| format!("cannot remove {}", partial.display()))?;
     let needed = room::for_member(database_bytes(from, to)?, world.host.disk.room.log_bytes);
     disk::check(to, needed, "the remove-old-data action lists old copies of the data")?;
-    restart::under_restart_lock(world, async || {
-        let status = Reason::in_progress(format!("Moving etcd's data to {to}")).status();
-        tools.status_set(&status).await.context("cannot set the status")?;
+    restart::under_restart_lock(&format!("Moving etcd's data to {to}"), world, tools, async || {
         host::etcd_service().stop().await.context("cannot stop etcd's service")?;
         let copied = copy(from.clone(), to).await;
         let moved = copied.and_then(|()| files::write_settings(&settings.render(version)));

@@ -15,7 +15,6 @@ use etcd_charm_ports::host::{Installed, Snap, directory, disk, files};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::DATA;
 use etcd_charm_ports::retry::insist;
-use etcd_charm_rules::reason::Reason;
 use etcd_charm_rules::relations::rollout::AttachedRollout;
 use etcd_charm_rules::state;
 use etcd_charm_rules::state::installation::Installation;
@@ -48,9 +47,7 @@ pub(super) async fn to_channel(
 ) -> Result<(), StepError> {
     check_room(world, save_first)?;
     check_adopted(minor, world).await?;
-    restart::under_restart_lock(world, async || {
-        let status = Reason::in_progress(format!("Switching etcd to {target}")).status();
-        tools.status_set(&status).await.context("cannot set the status")?;
+    restart::under_restart_lock(&format!("Switching etcd to {target}"), world, tools, async || {
         leave_for(minor, save_first, world).await?;
         let snap = Snap::new("etcd");
         let followed = snap.tracking().await.context("cannot tell which channel the snap tracks")?;
@@ -82,6 +79,7 @@ pub(super) async fn to_channel(
 /// safe.
 pub async fn reinstall(
     files: &AttachedSnap,
+    tools: &Tools,
     look: impl AsyncFn() -> Result<World>,
 ) -> Result<Installed, StepError> {
     let deadline = Instant::now() + PATIENCE;
@@ -95,7 +93,9 @@ pub async fn reinstall(
             )));
         }
         let replaced = match &world.etcd.own_server {
-            OwnServer::Answering(_) => replace_in_turn(files, &Installation::AttachedByHand, &world).await,
+            OwnServer::Answering(_) => {
+                replace_in_turn(files, &Installation::AttachedByHand, &world, tools).await
+            }
             // A server that is not running has no leadership to transfer.
             OwnServer::Down | OwnServer::Silent(_) => {
                 replace(files, &Installation::AttachedByHand, &world).await
@@ -125,7 +125,7 @@ pub(super) async fn roll_out(
             files.version, wanted.version
         )));
     }
-    replace_in_turn(&files, &Installation::Attached(wanted.clone()), world).await
+    replace_in_turn(&files, &Installation::Attached(wanted.clone()), world, tools).await
 }
 
 /// Does not hold the restart lock while the cluster adopts its version, which takes some seconds.
@@ -133,9 +133,13 @@ async fn replace_in_turn(
     files: &AttachedSnap,
     target: &Installation,
     world: &World,
+    tools: &Tools,
 ) -> Result<(), StepError> {
     check_adopted(files.version.minor_version(), world).await?;
-    restart::under_restart_lock(world, async || replace(files, target, world).await).await
+    restart::under_restart_lock("Installing the attached snap", world, tools, async || {
+        replace(files, target, world).await
+    })
+    .await
 }
 
 async fn replace(files: &AttachedSnap, target: &Installation, world: &World) -> Result<(), StepError> {

@@ -31,7 +31,7 @@ pub(super) async fn run(Seen { facts, world }: &Seen, tools: &Tools) -> Result<R
     }
     tools.progress(&format!("installing etcd {} over {}", attached.version, before.version)).await;
     fast_path::forget().context("cannot request a full check for the next hook")?;
-    let after = act::reinstall(&attached, async || current_world(facts, tools).await).await?;
+    let after = act::reinstall(&attached, tools, async || current_world(facts, tools).await).await?;
     let results = [
         ("version", after.version),
         ("revision", after.revision),

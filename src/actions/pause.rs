@@ -60,7 +60,7 @@ async fn stop(call: Call<'_>, seen: &Seen, is_forced: bool) -> Result<()> {
         let world = current_world(&seen.facts, call.tools).await?;
         let world = observe::with_contacts(world).await;
         let plan = pause_plan::pause(&world, is_forced).map_err(Error::msg)?;
-        act::pause(&plan.leader_candidates, is_forced, &world).await
+        act::pause(&plan.leader_candidates, is_forced, &world, call.tools).await
     };
     let stopped = stopped.await;
     if let Some(lock) = lock {

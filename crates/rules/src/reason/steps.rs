@@ -9,13 +9,13 @@ reasons! {
 
     InProgress { step: String = "Installing etcd from …" }
         Maintenance: "{step}",
-        meaning: "The status shows what the charm is doing. Installing etcd, moving its data and upgrading \
-            the snap are shown immediately. Any other step is shown after ten seconds. Right after a boot, \
+        meaning: "The status shows what the charm is doing. Installing etcd is shown immediately. \
+            Any other step is shown after ten seconds. Right after a boot, \
             snapd alone may need a minute.",
         remedy: "No action is needed.";
     Stopping { work: String = "Restarting etcd", unit: String = "etcd/0" }
         Maintenance: "{work}; if this status stays, run juju exec --unit {unit} hooks/update-status",
-        short: "{work}",
+        short: "{work}" | "Restarting etcd",
         next: "if this stays, run hooks/update-status",
         meaning: "The charm is about to stop this unit's etcd, or to fence the cluster for a restore. The status \
             stays if an action is canceled meanwhile.",
