@@ -42,14 +42,13 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use etcd_charm_ports::juju::{Context, Tools};
 use etcd_charm_rules::decide::data::ownership;
 use etcd_charm_rules::decide::disasters::manual_restore;
-use etcd_charm_rules::world::consistency::DATA_DIFFERS;
+use etcd_charm_rules::world::World;
 pub use pause::{after_series_upgrade, before_series_upgrade};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use self::call::{Call, Seen};
+use self::call::{Call, Observed};
 use self::report::{Report, Results};
-use crate::observe;
 use crate::reconcile::remembered;
 
 /// Every action, by its name in `actions.yaml`, with its parameters.
@@ -128,14 +127,17 @@ impl Action {
             remembered::forget()?;
         }
         let moved = crate::moving_in::move_in();
-        let world = match self {
+        let observed = match self {
             // It must work whatever is wrong.
-            Action::Debug => Err(anyhow!("Juju was not asked")),
-            _ => moved.map(|()| unless_foreign(&self, call))?.await?,
+            Action::Debug => Observed::without_juju(anyhow!("Juju was not asked")).await,
+            _ => moved.map(|()| Box::pin(call.observe()))?.await?,
         };
+        if let Ok(world) = observed.world() {
+            self.refuse_foreign_etcd(world)?;
+        }
         let action = self.with_parameters(call.tools).await?;
         let description = logging::describe(call.name, &action);
-        let work = Box::pin(action.dispatch(call, world));
+        let work = Box::pin(action.dispatch(call, observed));
         let Some(description) = description else { return work.await };
         logging::start(call, &description).await;
         let outcome = work.await;
@@ -143,84 +145,78 @@ impl Action {
         outcome
     }
 
-    /// Each arm shows what its action needs: only this `machine`, which works while Juju does not answer; the
-    /// whole `world`; or that as the `leader`.
-    async fn dispatch(self, call: Call<'_>, world: Result<Seen>) -> Result<Report> {
+    /// Another application's etcd on this machine, or one that was restored by hand, is none of this unit's business.
+    fn refuse_foreign_etcd(&self, world: &World) -> Result<()> {
+        if let Some(reason) = manual_restore::status(world) {
+            return match self {
+                Action::Health | Action::ListBackups(_) | Action::Restore(_) | Action::Snapshot(_) => Ok(()),
+                _ => bail!("{reason}"),
+            };
+        }
+        let Some(whose) = ownership::foreign(world) else { return Ok(()) };
+        bail!(
+            "the etcd on this machine does not belong to this unit: {} contains the data of {whose}",
+            world.host.disk.place
+        )
+    }
+
+    /// Each arm shows what its action needs. The `host` and the `local` view work while Juju does not answer, and so
+    /// does an action that gets all of `observed`. The others need the `world`, some of them on the leader.
+    async fn dispatch(self, call: Call<'_>, observed: Observed) -> Result<Report> {
         let Call { context, tools, .. } = call;
-        let (unit, machine) = (&context.unit, observe::local);
         match self {
-            Action::AlarmDisarm => alarms::disarm(&machine().await?).await,
-            Action::AlarmList => alarms::list(&machine().await?).await,
-            Action::Checkup => Ok(checkup::run(call, &world?.world).await),
-            Action::CisBenchmark(given) => cis_benchmark::run(&world?.world, &given),
-            Action::Compact(given) => compact::run(unit, &machine().await?, &given, tools).await,
-            Action::CreateBackup(given) => {
-                let mut report = backups::create(call, &machine().await?.host, &given).await;
-                if let Ok(seen) = &world
-                    && comparing::report_new_finding(call, &seen.world).await
-                    && let Ok(report) = &mut report
-                {
-                    report
-                        .results
-                        .insert("backup.warning".to_owned(), format!("{DATA_DIFFERS}: see juju status"));
-                }
-                report
+            Action::AlarmDisarm => alarms::disarm(&observed.local().await?).await,
+            Action::AlarmList => alarms::list(&observed.local().await?).await,
+            Action::Checkup => Ok(checkup::run(call, observed.world()?).await),
+            Action::CisBenchmark(given) => cis_benchmark::run(observed.world()?, &given),
+            Action::Compact(given) => {
+                compact::run(&context.unit, &observed.local().await?, &given, tools).await
             }
-            Action::Debug => debug::run(context, &machine().await, tools).await,
-            Action::Defrag(given) => Box::pin(defrag::run(call, &world?, &given)).await,
+            Action::CreateBackup(given) => backups::create(call, &observed, &given).await,
+            Action::Debug => debug::run(context, &observed.local().await, tools).await,
+            Action::Defrag(given) => Box::pin(defrag::run(call, observed.seen()?, &given)).await,
             Action::Downgrade(given) => {
-                let leader = call.on_leader(world?, "downgrade the cluster", "", given.check)?;
-                downgrade::run(&leader, &given, tools).await
+                downgrade::run(
+                    &call.on_leader(observed, "downgrade the cluster", "", given.check)?,
+                    &given,
+                    tools,
+                )
+                .await
             }
-            Action::Health => Box::pin(health::run(call, world)).await,
-            Action::Install => install::run(&world?, tools).await,
-            Action::ListBackups(given) => backups::list::run(&machine().await?.host, &given, tools).await,
-            Action::ListChanges(given) => list_changes::run(&world?.world, &given, tools).await,
-            Action::ListClients => Ok(clients::list(&world?.world).await),
-            Action::Maintain => Box::pin(maintain::run(&world?.world, &machine().await?, tools)).await,
-            Action::PackageClientCredentials(given) => {
-                let world = call.on_leader(
-                    world?,
-                    "issue a named client certificate",
-                    " name=…",
-                    given.name.is_empty(),
-                )?;
-                let report = package_credentials::run(&world, &given, tools).await?;
-                // A person's pair works only once it has its user. The shared one needs no step.
-                if !given.name.is_empty() {
-                    call.tell_what_stands_now().await;
-                }
-                Ok(report)
-            }
-            Action::Pause(given) => pause::pause(call, &world?, &given).await,
-            Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
-            Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
-            Action::ReplaceData(given) => replace_data::run(call, &world?, &given).await,
-            Action::Restart(given) => Box::pin(restart::run(call, &world?, &given)).await,
-            Action::Restore(given) => restore::run(call, world?.world, &given).await,
-            Action::RestoreKeys(given) => restore_keys::run(&world?.world, &given, tools).await,
-            Action::Resume => pause::resume(call, &world?.world).await,
-            Action::RetryChange => retry_change::run(call, &world?.world).await,
+            Action::Health => Box::pin(health::run(call, observed)).await,
+            Action::Install => install::run(observed.seen()?, tools).await,
+            Action::ListBackups(given) => backups::list::run(observed.host()?, &given, tools).await,
+            Action::ListChanges(given) => list_changes::run(observed.world()?, &given, tools).await,
+            Action::ListClients => Ok(clients::list(observed.world()?).await),
+            Action::Maintain => Box::pin(maintain::run(observed.seen()?, tools)).await,
+            Action::PackageClientCredentials(given) => package_credentials::run(call, observed, &given).await,
+            Action::Pause(given) => pause::pause(call, observed.seen()?, &given).await,
+            Action::RecoverQuorum(given) => recover_quorum::run(call, observed.into_seen()?, &given).await,
+            Action::RemoveOldData(given) => remove_old_data::run(&observed, &given).await,
+            Action::ReplaceData(given) => replace_data::run(call, observed.seen()?, &given).await,
+            Action::Restart(given) => Box::pin(restart::run(call, observed.seen()?, &given)).await,
+            Action::Restore(given) => restore::run(call, observed.into_seen()?.world, &given).await,
+            Action::RestoreKeys(given) => restore_keys::run(observed.world()?, &given, tools).await,
+            Action::Resume => pause::resume(call, observed.world()?).await,
+            Action::RetryChange => retry_change::run(call, observed.world()?).await,
             Action::RevokeClient(given) => {
-                clients::revoke(&call.on_leader(world?, "revoke a client", " name=…", false)?, &given, tools)
-                    .await
+                clients::revoke(
+                    &call.on_leader(observed, "revoke a client", " name=…", false)?,
+                    &given,
+                    tools,
+                )
+                .await
             }
             Action::RotateCa(given) => {
-                rotate_ca::run(call, &call.on_leader(world?, "rotate the CAs", "", false)?, &given).await
+                rotate_ca::run(call, &call.on_leader(observed, "rotate the CAs", "", false)?, &given).await
             }
-            Action::SnapUpgrade(given) => snap_upgrade::run(call, world?, &given).await,
-            Action::Snapshot(given) => {
-                let mut report = snapshot::run(unit, &machine().await?, &given, tools).await?;
-                if world.is_ok_and(|seen| manual_restore::status(&seen.world).is_some()) {
-                    snapshot::add_restore_commands(unit, &mut report.results)?;
-                }
-                Ok(report)
-            }
+            Action::SnapUpgrade(given) => snap_upgrade::run(call, observed.into_seen()?, &given).await,
+            Action::Snapshot(given) => snapshot::run(call, &observed, &given).await,
             Action::Upgrade(given) => {
-                upgrade::run(call, &call.on_leader(world?, "upgrade all units", "", given.check)?, &given)
+                upgrade::run(call, &call.on_leader(observed, "upgrade all units", "", given.check)?, &given)
                     .await
             }
-            Action::VerifyBackup(given) => backups::verify(&machine().await?.host, &given, tools).await,
+            Action::VerifyBackup(given) => backups::verify(observed.host()?, &given, tools).await,
         }
     }
 
@@ -276,28 +272,6 @@ pub async fn run(name: &str, context: &Context, tools: &Tools) -> Result<()> {
         None => {}
     }
     Ok(())
-}
-
-/// Another application's etcd on this machine is none of this unit's business. The inner error: Juju does not
-/// answer, which stops only those actions that need the world.
-async fn unless_foreign(action: &Action, call: Call<'_>) -> Result<Result<Seen>> {
-    let seen = match call.facts().await {
-        Ok(facts) => Seen::of(facts, call.tools).await?,
-        Err(error) => return Ok(Err(error)),
-    };
-    if let Some(reason) = manual_restore::status(&seen.world) {
-        return match action {
-            Action::Health | Action::ListBackups(_) | Action::Restore(_) | Action::Snapshot(_) => {
-                Ok(Ok(seen))
-            }
-            _ => bail!("{reason}"),
-        };
-    }
-    let Some(whose) = ownership::foreign(&seen.world) else { return Ok(Ok(seen)) };
-    bail!(
-        "the etcd on this machine does not belong to this unit: {} contains the data of {whose}",
-        seen.world.host.disk.place
-    )
 }
 
 #[cfg(test)]

@@ -50,12 +50,18 @@ pub use service::{last_exit, log_excerpt, log_excerpt_since_start};
 use crate::servers::{Servers, own_endpoints};
 
 /// This machine and its server, without asking Juju.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Local {
     /// This machine.
     pub host: Host,
     /// etcd as this unit's own server sees it.
     pub etcd: Etcd,
+}
+
+impl From<&World> for Local {
+    fn from(world: &World) -> Local {
+        Local { host: world.host.clone(), etcd: world.etcd.clone() }
+    }
 }
 
 /// Observes only this machine and its own server.

@@ -1,12 +1,12 @@
 //! One run of an action: how it observes the world, and how it does a hook's work.
 
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result, anyhow, ensure};
 use etcd_charm_ports::juju::{Context, Tools};
 use etcd_charm_rules::event::Event;
-use etcd_charm_rules::world::World;
+use etcd_charm_rules::world::{Host, World};
 
 use super::cluster::current_world;
-use crate::observe::{self, Facts};
+use crate::observe::{self, Facts, Local};
 use crate::reconcile;
 
 #[derive(Clone, Copy)]
@@ -23,7 +23,72 @@ pub(super) struct Seen {
     pub world: World,
 }
 
+/// What an action observes, once, at its start.
+pub(super) enum Observed {
+    /// Juju has answered.
+    WithJuju(Box<Seen>),
+    /// Juju has not answered, for this reason. That stops only the actions that need the world.
+    WithoutJuju { why: Error, local: Box<Result<Local>> },
+}
+
+impl Observed {
+    /// Observes only this machine and its server.
+    pub async fn without_juju(why: Error) -> Observed {
+        Observed::WithoutJuju { why, local: Box::new(observe::local().await) }
+    }
+
+    /// The world and Juju's facts, or why Juju has not answered.
+    pub fn seen(&self) -> Result<&Seen> {
+        match self {
+            Observed::WithJuju(seen) => Ok(seen),
+            Observed::WithoutJuju { why, .. } => Err(anyhow!("{why:#}")),
+        }
+    }
+
+    /// The same, for an action that keeps or updates them.
+    pub fn into_seen(self) -> Result<Seen> {
+        match self {
+            Observed::WithJuju(seen) => Ok(*seen),
+            Observed::WithoutJuju { why, .. } => Err(why),
+        }
+    }
+
+    pub fn world(&self) -> Result<&World> {
+        Ok(&self.seen()?.world)
+    }
+
+    /// This machine.
+    pub fn host(&self) -> Result<&Host> {
+        match self {
+            Observed::WithJuju(seen) => Ok(&seen.world.host),
+            Observed::WithoutJuju { local, .. } => Ok(&inspected(local)?.host),
+        }
+    }
+
+    /// This machine, and etcd as this unit's own server sees it.
+    pub async fn local(&self) -> Result<Local> {
+        match self {
+            Observed::WithJuju(seen) => seen.local().await,
+            Observed::WithoutJuju { local, .. } => inspected(local).cloned(),
+        }
+    }
+}
+
+fn inspected(local: &Result<Local>) -> Result<&Local> {
+    local.as_ref().map_err(|error| anyhow!("{error:#}"))
+}
+
 impl Seen {
+    /// This machine, and etcd as this unit's own server sees it. The world has that view only while the server votes in
+    /// the agreed cluster. Otherwise it has the other units' view, and may not even have asked this server.
+    pub async fn local(&self) -> Result<Local> {
+        let world = &self.world;
+        if world.own_voter().is_some_and(|own| Some(own.cluster) == world.cluster()) {
+            return Ok(Local::from(world));
+        }
+        observe::local().await
+    }
+
     pub async fn of(facts: Facts, tools: &Tools) -> Result<Seen> {
         Ok(Seen { world: current_world(&facts, tools).await?, facts })
     }
@@ -34,6 +99,14 @@ impl Call<'_> {
         observe::facts(self.context, Event::Look(self.name.to_owned()), self.tools).await
     }
 
+    /// The observation at the start of an action. It is an error only if Juju answers and the machine cannot be read.
+    pub async fn observe(self) -> Result<Observed> {
+        Ok(match self.facts().await {
+            Ok(facts) => Observed::WithJuju(Box::new(Seen::of(facts, self.tools).await?)),
+            Err(why) => Observed::without_juju(why).await,
+        })
+    }
+
     /// Asks Juju again too: leadership and the units may have changed during slow work.
     pub async fn look_again(self) -> Result<Seen> {
         Seen::of(self.facts().await?, self.tools).await
@@ -41,13 +114,8 @@ impl Call<'_> {
 
     /// The world, if this unit is the leader or the action only looks. `what`: what it does otherwise; `words`: what
     /// follows the action's name in the command that the operator is told.
-    pub fn on_leader(
-        self,
-        Seen { world, .. }: Seen,
-        what: &str,
-        words: &str,
-        only_checks: bool,
-    ) -> Result<World> {
+    pub fn on_leader(self, observed: Observed, what: &str, words: &str, only_checks: bool) -> Result<World> {
+        let world = observed.into_seen()?.world;
         let application = world.unit.application();
         ensure!(
             only_checks || world.leads(),

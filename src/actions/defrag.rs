@@ -12,7 +12,6 @@ use super::call::{Call, Seen};
 use super::cluster::Cluster;
 use super::report::Report;
 use crate::act::locks::Wanted;
-use crate::observe;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -26,7 +25,7 @@ pub(super) async fn run(call: Call<'_>, seen: &Seen, given: &Parameters) -> Resu
     if given.local && !is_alone {
         return Box::pin(local::run(call, seen)).await;
     }
-    let cluster = Cluster::reach_to_defragment(&observe::local().await?).await?;
+    let cluster = Cluster::reach_to_defragment(&seen.local().await?).await?;
     let mut rolling = Rolling::new(&cluster, world, call.tools);
     rolling.observe_when_idle().await;
     let work = async |grant| anyhow::Ok(rolling.run(grant).await);

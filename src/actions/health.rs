@@ -16,16 +16,16 @@ use etcd_charm_rules::decide::server::defragmentation;
 use etcd_charm_rules::world::{Health, Membership, World};
 
 use self::unit_status::UnitStatus;
-use super::call::{Call, Seen};
+use super::call::{Call, Observed};
 use super::report::{Report, Results};
 use super::{alarms, cluster};
 use crate::observe::{self, Local};
 
-/// `seen` is an error while Juju does not answer. The action then reports what this machine alone can tell.
-pub(super) async fn run(call: Call<'_>, mut seen: Result<Seen>) -> Result<Report> {
-    let look = observation::look(seen.as_mut().ok(), call.tools).await?;
+/// While Juju does not answer, the action reports what this machine alone can tell.
+pub(super) async fn run(call: Call<'_>, mut observed: Observed) -> Result<Report> {
+    let look = observation::look(&mut observed, call.tools).await?;
     let (world, answers, measured) = tokio::join!(
-        with_contacts(seen),
+        with_contacts(observed),
         members::ask(&look),
         performance::measure(&look, &call.context.unit),
     );
@@ -87,8 +87,8 @@ pub(super) async fn status_only(tools: &Tools) -> Results {
     status.results(None)
 }
 
-async fn with_contacts(seen: Result<Seen>) -> Result<World> {
-    Ok(observe::with_contacts(seen?.world).await)
+async fn with_contacts(observed: Observed) -> Result<World> {
+    Ok(observe::with_contacts(observed.into_seen()?.world).await)
 }
 
 fn without_juju(verdict: Option<&str>, error: &anyhow::Error) -> Diagnosis {

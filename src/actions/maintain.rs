@@ -9,6 +9,7 @@ use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::limits::FILLING_PERCENT;
 
 use super::alarms::{disarm_all, in_words, of_kind};
+use super::call::Seen;
 use super::cluster::Cluster;
 use super::defrag::rolling::{Rolling, targets};
 use super::report::{Report, Results};
@@ -33,7 +34,9 @@ enum Space {
     Freed,
 }
 
-pub(super) async fn run(world: &World, look: &Local, tools: &Tools) -> Result<Report> {
+pub(super) async fn run(seen: &Seen, tools: &Tools) -> Result<Report> {
+    let world = &seen.world;
+    let look = &seen.local().await?;
     let cluster = Cluster::reach_to_defragment(look).await?;
     // The compaction discards the revisions that show which keys have filled the database.
     let usage = usage::with_history(&look.host, USAGE_TIMEOUT, tools).await;

@@ -16,6 +16,7 @@ use etcd_charm_rules::relations::changes;
 use etcd_charm_rules::world::{Membership, World};
 use serde::{Deserialize, Serialize};
 
+use super::call::{Call, Observed};
 use super::clients;
 use super::cluster::{NO_CERTIFICATES, why_silent};
 use super::report::{Report, Results, hand_out};
@@ -26,7 +27,7 @@ const ARCHIVE: &str = "/home/ubuntu/etcd_credentials.tar.gz";
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Parameters {
-    pub name: String,
+    name: String,
     /// Juju may pass a whole number as 5.0.
     days: serde_json::Number,
     password_login: bool,
@@ -38,7 +39,18 @@ impl Default for Parameters {
     }
 }
 
-pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
+pub(super) async fn run(call: Call<'_>, observed: Observed, given: &Parameters) -> Result<Report> {
+    let is_shared = given.name.is_empty();
+    let world = call.on_leader(observed, "issue a named client certificate", " name=…", is_shared)?;
+    let report = package(&world, given, call.tools).await?;
+    // A person's pair works only once it has its user. The shared one needs no step.
+    if !is_shared {
+        call.tell_what_stands_now().await;
+    }
+    Ok(report)
+}
+
+async fn package(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
     let credentials = world.host.tls.credentials.as_ref().context(NO_CERTIFICATES)?;
     if let Some(why) = why_silent(&world.etcd.own_server) {
         bail!("{why}");

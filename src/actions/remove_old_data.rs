@@ -9,7 +9,7 @@ use etcd_charm_ports::host::directory;
 use etcd_charm_rules::world::Membership;
 use serde::{Deserialize, Serialize};
 
-use super::call::Seen;
+use super::call::Observed;
 use super::report::{Report, Results};
 use crate::observe::Local;
 
@@ -18,11 +18,11 @@ pub(crate) struct Parameters {
     confirm: bool,
 }
 
-pub(super) fn run(mut look: Local, seen: Result<Seen>, parameters: &Parameters) -> Result<Report> {
+pub(super) async fn run(observed: &Observed, parameters: &Parameters) -> Result<Report> {
+    let mut look = observed.local().await?;
     // The copies may be what keeps this unit's member from starting or joining, so the other members are asked.
     if !look.host.disk.kept.copies.is_empty() && !matches!(look.etcd.membership, Membership::Confirmed(_)) {
-        let world = seen?.world;
-        look = Local { host: world.host, etcd: world.etcd };
+        look = Local::from(observed.world()?);
     }
     remove(&look, parameters)
 }

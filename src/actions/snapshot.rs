@@ -15,10 +15,12 @@ use etcd_charm_ports::host::{self, Releases};
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::paths::{COMMON, DATA};
 use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::decide::disasters::manual_restore;
 use etcd_charm_rules::world::OwnServer;
 use serde::{Deserialize, Serialize};
 
 use self::target::{Target, archive_results, telling};
+use super::call::{Call, Observed};
 use super::cluster::{Cluster, own_client, why_silent};
 use super::report::{HOME, Report, Results};
 use crate::observe::Local;
@@ -41,22 +43,23 @@ impl Default for Parameters {
     }
 }
 
-pub(super) async fn run(
-    unit: &UnitName,
-    look: &Local,
-    parameters: &Parameters,
-    tools: &Tools,
-) -> Result<Report> {
+pub(super) async fn run(call: Call<'_>, observed: &Observed, parameters: &Parameters) -> Result<Report> {
     let Parameters { target, keys_version } = parameters;
-    Ok(Report::of(match keys_version.as_str() {
-        "v3" => database(unit, look, target, tools).await?,
-        "v2" => v2_store(unit, look, target, tools).await?,
+    let unit = &call.context.unit;
+    let look = observed.local().await?;
+    let mut results = match keys_version.as_str() {
+        "v3" => database(unit, &look, target, call.tools).await?,
+        "v2" => v2_store(unit, &look, target, call.tools).await?,
         other => bail!("keys-version: {other} is neither v3 nor v2"),
-    }))
+    };
+    if observed.world().is_ok_and(|world| manual_restore::status(world).is_some()) {
+        add_restore_commands(unit, &mut results)?;
+    }
+    Ok(Report::of(results))
 }
 
 /// Adds the result `next`, with the commands that restore the saved snapshot in this application.
-pub(super) fn add_restore_commands(unit: &UnitName, results: &mut Results) -> Result<()> {
+fn add_restore_commands(unit: &UnitName, results: &mut Results) -> Result<()> {
     let application = unit.application();
     let file = Path::new(&results["snapshot.path"]).file_name().context("the snapshot has no file name")?;
     let commands = [

@@ -18,11 +18,13 @@ use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::backups::WORK;
 use etcd_charm_ports::plural::counted;
 use etcd_charm_rules::world::Host;
+use etcd_charm_rules::world::consistency::DATA_DIFFERS;
 use serde::{Deserialize, Serialize};
 
 use super::{Opened, check_era, scratch_dir};
 use crate::act::{await_backup_report, tell_service};
-use crate::actions::call::Call;
+use crate::actions::call::{Call, Observed};
+use crate::actions::comparing;
 use crate::actions::report::{Report, grouped};
 use crate::actions::snapshot::target::telling;
 
@@ -40,7 +42,22 @@ struct Outcome {
     cut: Option<String>,
 }
 
-pub(in crate::actions) async fn create(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Report> {
+pub(in crate::actions) async fn create(
+    call: Call<'_>,
+    observed: &Observed,
+    parameters: &Create,
+) -> Result<Report> {
+    let mut report = back_up(call, observed.host()?, parameters).await;
+    if let Ok(world) = observed.world()
+        && comparing::report_new_finding(call, world).await
+        && let Ok(report) = &mut report
+    {
+        report.results.insert("backup.warning".to_owned(), format!("{DATA_DIFFERS}: see juju status"));
+    }
+    report
+}
+
+async fn back_up(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Report> {
     check_era(host)?;
     let opened = Opened::of(host)?;
     let scratch_dir = scratch_dir()?;

@@ -8,7 +8,7 @@ use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::world::{Etcd, Health, Membership};
 use futures_util::future::join_all;
 
-use crate::actions::call::Seen;
+use crate::actions::call::Observed;
 use crate::actions::cluster;
 use crate::observe::{self, Local};
 
@@ -16,20 +16,19 @@ use crate::observe::{self, Local};
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// Returns this machine and etcd, and updates the world to match. There is no world while Juju does not answer.
-pub(super) async fn look(seen: Option<&mut Seen>, tools: &Tools) -> Result<Local> {
-    let Some(seen) = seen else { return look_without_juju().await };
+pub(super) async fn look(observed: &mut Observed, tools: &Tools) -> Result<Local> {
+    let Observed::WithJuju(seen) = observed else { return look_without_juju(observed.local().await?).await };
     if !seen.world.etcd.is_all_well() {
         // The reads only give the members time. They prove nothing, since any cluster may have served them.
-        reads(&local_part(seen)).await;
+        reads(&Local::from(&seen.world)).await;
         await_election(&seen.world.etcd).await;
         seen.world = Box::pin(cluster::current_world(&seen.facts, tools)).await?;
     }
-    Ok(local_part(seen))
+    Ok(Local::from(&seen.world))
 }
 
 /// Without the databags, only this unit's member is asked for the quorum, so the others' reads count too.
-async fn look_without_juju() -> Result<Local> {
-    let first = observe::local().await?;
+async fn look_without_juju(first: Local) -> Result<Local> {
     let reads = reads(&first).await;
     await_election(&first.etcd).await;
     let mut look = observe::local().await?;
@@ -41,10 +40,6 @@ async fn await_election(etcd: &Etcd) {
     if matches!(etcd.membership, Membership::Unconfirmed { .. }) {
         tokio::time::sleep(cluster::ELECTION).await;
     }
-}
-
-fn local_part(seen: &Seen) -> Local {
-    Local { host: seen.world.host.clone(), etcd: seen.world.etcd.clone() }
 }
 
 /// Whether each voter that follows the raft leader serves a read. It gets more time to catch up than in a hook.
