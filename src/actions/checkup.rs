@@ -19,6 +19,7 @@ use etcd_charm_rules::world::{Reading, World};
 use super::backups::Opened;
 use super::call::Call;
 use super::cluster::own_client;
+use super::health::UnitStatus;
 use super::report::{Report, Results};
 use super::{comparing, usage};
 use crate::observe;
@@ -57,6 +58,10 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         Box::pin(super::clients::users(world)),
         Box::pin(observe::with_contacts(world.clone()))
     );
+    // The comparison may have changed what the rules know about the members' data.
+    let world =
+        if has_news(&data, world) { look_again(call).await.unwrap_or(with_links) } else { with_links };
+    let status = UnitStatus::stored(tools).await;
     let measured = Measured {
         sync,
         is_in_lxd: is_in_lxd(),
@@ -66,8 +71,10 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         kubernetes: kubernetes.into(),
         data,
         users,
+        last_status: status.reported().map(|reported| reported.message.to_string()),
+        failed_work: status.failed_work().to_vec(),
     };
-    let checks = checkup::all(&with_links, &measured);
+    let checks = checkup::all(&world, &measured);
     let open = checks.iter().filter(|check| check.finding.is_some()).count();
     let mut results = Results::from([("not-ok".to_owned(), open.to_string())]);
     results.extend(usage);
@@ -85,13 +92,21 @@ async fn compare(call: Call<'_>, world: &World) -> Verdict {
         Ok(comparison) => comparison.verdict(),
         Err(error) => Verdict::Unknown(format!("{error:#}")),
     };
-    let has_news = matches!(verdict, Verdict::Diverged(_))
-        || world.etcd.divergence.is_some()
-        || world.host.suspects_divergence();
-    if has_news && remembered::forget().is_ok() {
+    if has_news(&verdict, world) && remembered::forget().is_ok() {
         call.tell_what_stands_now().await;
     }
     verdict
+}
+
+fn has_news(verdict: &Verdict, before: &World) -> bool {
+    matches!(verdict, Verdict::Diverged(_))
+        || before.etcd.divergence.is_some()
+        || before.host.suspects_divergence()
+}
+
+async fn look_again(call: Call<'_>) -> Result<World> {
+    let world = Box::pin(call.look_again()).await?.world;
+    Ok(Box::pin(observe::with_contacts(world)).await)
 }
 
 /// Counts all of this application's objects that hold data. Damaged and unfinished ones give it away too.

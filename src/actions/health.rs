@@ -15,7 +15,7 @@ use etcd_charm_rules::decide::reports::diagnosis::Diagnosis;
 use etcd_charm_rules::decide::server::defragmentation;
 use etcd_charm_rules::world::{Health, Membership, World};
 
-use self::unit_status::UnitStatus;
+pub(super) use self::unit_status::UnitStatus;
 use super::call::{Call, Observed};
 use super::report::{Report, Results};
 use super::{alarms, cluster};

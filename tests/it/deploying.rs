@@ -24,6 +24,9 @@ fn a_wrong_option_blocks_and_is_mended(model: &Model) {
     let pid = model.server_pid("etcd/0");
     model.configure("port=70000");
     model.wait_all_blocked("port: 70000 is not a port; accepted: 1 to 65535");
+    let checks = &model.run_action("etcd/0", &["checkup"])["checks"];
+    assert!(checks["options"].to_string().contains("port: 70000"), "{checks}");
+    assert_eq!(checks["other-problems"], "ok", "the problem is listed once");
     model.reset("port").configure("defrag_window=Sunday 3am").wait_all_blocked("defrag_window");
     assert_as_documented(model, "etcd/0", "A mistyped option");
     model.reset("defrag_window").settle(1);

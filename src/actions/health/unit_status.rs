@@ -13,7 +13,7 @@ use crate::actions::report::{Results, grouped};
 use crate::reconcile::{fast_path, last_status, remembered};
 
 /// The status that Juju has for this unit.
-pub(super) struct UnitStatus {
+pub(in crate::actions) struct UnitStatus {
     stored: StoredStatus,
     facts: LastStatus,
     /// A hook has set this status, and not this action.

@@ -1,22 +1,27 @@
 //! What a cluster still lacks for production, and in which order to mend it.
 //!
-//! Invariants: a topic is judged by what was observed, not by what the options ask for; unknown is never ok.
+//! Invariants: a topic is judged by what was observed, not by what the options ask for; unknown is never ok; and every
+//! problem and warning of the diagnosis is a finding, unless it describes work in progress.
 
 mod backups;
 mod cluster;
 mod database;
+mod diagnosed;
 mod exposure;
 #[cfg(test)]
 mod tests;
+mod topic;
 
 use std::fmt;
 use std::time::Duration;
 
 pub use self::database::large_wal;
 pub use self::exposure::client_certificates;
+use self::topic::Topic;
 use crate::world::comparison::Verdict;
 use crate::world::{Reading, World};
 use etcd_charm_ports::etcd::Users;
+use strum::IntoEnumIterator as _;
 
 /// What the action finds out beyond the [`World`].
 #[derive(Debug, Clone)]
@@ -37,6 +42,10 @@ pub struct Measured {
     pub data: Verdict,
     /// etcd's users and roles.
     pub users: Reading<Users>,
+    /// The problem that the last hook has reported in the status, if any.
+    pub last_status: Option<String>,
+    /// The warnings about work that has failed in the last hook, which an action cannot observe.
+    pub failed_work: Vec<String>,
 }
 
 /// What the database shows of a Kubernetes API server.
@@ -97,6 +106,14 @@ impl Finding {
         })
     }
 
+    /// Both findings as one. A command that both need is listed once.
+    fn and(mut self, other: Finding) -> Finding {
+        self.problem += &format!("; {}", other.problem);
+        self.commands.retain(|command| !other.commands.contains(command));
+        self.commands.extend(other.commands);
+        self
+    }
+
     fn command(mut self, command: String) -> Finding {
         self.commands.push(command);
         self
@@ -131,34 +148,45 @@ pub struct Check {
     pub finding: Option<Finding>,
 }
 
-/// All topics, in the order in which to mend them.
+/// All topics, in the order in which to mend them. The world must have its contacts.
 pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
-    let check = |topic, finding| Check { topic, finding };
-    vec![
-        // These hold up every other change.
-        check("options", cluster::options(w)),
-        check("same-data", cluster::same_data(w, measured)),
-        check("alarms", cluster::alarms(w, measured)),
-        check("links", cluster::links(w)),
-        check("certificates", exposure::certificates(w)),
-        check("client-certificates", client_certificates(w)),
-        check("voters", cluster::voters(w)),
-        check("zones", cluster::zones(w)),
-        check("disk", database::disk(w, measured)),
-        check("wal", large_wal(w)),
-        check("room", database::room(w)),
-        // The key comes before the store, which gets its first backup at once.
-        check("backups-encrypted", backups::encrypted(w, measured)),
-        check("backups-off-the-machines", backups::off_the_machines(w, measured)),
-        check("backups-taken", backups::taken(w)),
-        check("backups-keys", backups::keys(w, measured)),
-        check("monitoring", exposure::monitoring(w)),
-        check("client-port", exposure::client_port(w, &measured.users)),
-        check("compaction", database::compaction(w, measured)),
-        // An upgrade should have backups behind it, and one to another minor version outdates a drill.
-        check("etcd", cluster::version(w)),
-        check("backups-drilled", backups::drilled(w)),
-    ]
+    let own = Vec::from_iter(Topic::iter().map(|topic| (topic, own_finding(topic, w, measured))));
+    let mut diagnosed = diagnosed::all(w, measured);
+    diagnosed.retain(|one| own.iter().all(|(_, finding)| finding.as_ref() != Some(&one.finding)));
+    let check = |(topic, own): (Topic, Option<Finding>)| {
+        let in_topic = diagnosed.iter().filter(|one| one.topic == topic);
+        let listed = in_topic.filter(|one| !(one.is_measured_too && own.is_some()));
+        let findings = listed.map(|one| one.finding.clone()).chain(own.clone());
+        Check { topic: topic.into(), finding: findings.reduce(Finding::and) }
+    };
+    own.into_iter().map(check).collect()
+}
+
+/// What `checkup` adds to the diagnosis: its measurements, and advice for production.
+fn own_finding(topic: Topic, w: &World, measured: &Measured) -> Option<Finding> {
+    match topic {
+        Topic::Options => cluster::options(w),
+        Topic::SameData => cluster::same_data(w, measured),
+        Topic::Alarms => cluster::alarms(w, measured),
+        Topic::Links => cluster::links(w),
+        Topic::OtherProblems => None,
+        Topic::Certificates => exposure::certificates(w),
+        Topic::ClientCertificates => client_certificates(w),
+        Topic::Voters => cluster::voters(w),
+        Topic::Zones => cluster::zones(w),
+        Topic::Disk => database::disk(w, measured),
+        Topic::Wal => large_wal(w),
+        Topic::Room => database::room(w),
+        Topic::BackupsEncrypted => backups::encrypted(w, measured),
+        Topic::BackupsOffTheMachines => backups::off_the_machines(w, measured),
+        Topic::BackupsTaken => backups::taken(w),
+        Topic::BackupsKeys => backups::keys(w, measured),
+        Topic::Monitoring => exposure::monitoring(w),
+        Topic::ClientPort => exposure::client_port(w, &measured.users),
+        Topic::Compaction => database::compaction(w, measured),
+        Topic::Etcd => cluster::version(w),
+        Topic::BackupsDrilled => backups::drilled(w),
+    }
 }
 
 /// The findings as a numbered list with each command on a line of its own; `None` if there are none. A finding that

@@ -143,7 +143,7 @@ fn spent_window(w: &World) -> Option<Warning> {
     Some(Warning::WindowSpent { option: option.to_owned() })
 }
 
-pub(super) fn untested_version(w: &World) -> Option<Warning> {
+fn untested_version(w: &World) -> Option<Warning> {
     let minor = w.own_status()?.version.minor_version();
     (minor > NEWEST_TESTED).then_some(Warning::Untested { minor })
 }
@@ -179,7 +179,7 @@ pub fn crashing(host: &Host) -> Option<Warning> {
 }
 
 /// An early warning: certificates that are being renewed never get this close.
-pub(super) fn ending(host: &Host, now_s: u64) -> Option<Warning> {
+fn ending(host: &Host, now_s: u64) -> Option<Warning> {
     let own = host.tls.certificates.as_ref()?;
     let days = own.days_left(now_s, |one| one.role.is_ca() || one.is_overdue(now_s))?;
     (days < CERTIFICATE_WARNING_DAYS).then_some(Warning::Expiring { days })

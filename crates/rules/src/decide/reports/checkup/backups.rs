@@ -75,14 +75,10 @@ pub(super) fn off_the_machines(w: &World, measured: &Measured) -> Option<Finding
 
 pub(super) fn taken(w: &World) -> Option<Finding> {
     let Some(service) = &w.host.daemons.backups else { return Some(without_store(w)) };
-    if let Some(warning) = backups::notices::lost_writes(w) {
-        return Some(Finding::new(warning.to_string()));
-    }
-    let trouble = service.trouble(w.now_s).map_or(
-        "the backup service has not yet confirmed that recent writes are backed up".to_owned(),
-        |it| it.to_string(),
-    );
-    (!service.is_well(w.now_s)).then(|| Finding::new(trouble).run(w, "health"))
+    // The diagnosis reports any trouble.
+    let is_unconfirmed = service.trouble(w.now_s).is_none() && !service.is_well(w.now_s);
+    let problem = "the backup service has not yet confirmed that recent writes are backed up";
+    is_unconfirmed.then(|| Finding::new(problem).run(w, "health"))
 }
 
 pub(super) fn keys(w: &World, measured: &Measured) -> Option<Finding> {

@@ -6,10 +6,9 @@ use etcd_charm_ports::etcd::{self, AlarmKind, Channel, Member};
 
 use super::{Finding, Measured};
 use crate::decide::members::divergence;
-use crate::decide::reports::{ignored_options, link_faults, status, warnings};
+use crate::decide::reports::{link_faults, status};
 use crate::decide::wording;
 use crate::options::{WantedChannel, WantedRelease};
-use crate::reason::Warning;
 use crate::remedy::{Remedy, joined};
 use crate::world::World;
 use crate::world::comparison::{Divergence, Verdict};
@@ -20,23 +19,13 @@ pub(super) fn all_answer(w: &World) -> bool {
     w.members().is_some_and(|members| members.iter().all(|member| w.etcd.versions.contains_key(&member.id)))
 }
 
+/// The status shows only the most serious problem, which may be another one.
 pub(super) fn options(w: &World) -> Option<Finding> {
     let reason = match &w.options {
-        Err(errors) => Some(wording::wrong_options(errors)),
-        Ok(_) => status::why_option_waits(w),
+        Err(errors) => wording::wrong_options(errors),
+        Ok(_) => status::why_option_waits(w)?,
     };
-    if let Some(reason) = reason {
-        return Some(Finding::new(reason.to_string()));
-    }
-    let ignored = ignored_options::all(w);
-    if ignored.is_empty() {
-        return None;
-    }
-    let names = ignored.iter().map(|warning| match warning {
-        Warning::OptionIgnored { option, .. } => *option,
-        _ => "debug",
-    });
-    Some(Finding::new(joined(&ignored, "; ")).config(w, &format!("--reset {}", joined(names, ","))))
+    Some(Finding::new(reason.to_string()))
 }
 
 pub(super) fn links(w: &World) -> Option<Finding> {
@@ -151,9 +140,6 @@ fn zone_of<'a>(w: &'a World, member: &Member) -> Option<&'a String> {
 pub(super) fn version(w: &World) -> Option<Finding> {
     if !all_answer(w) {
         return Some(Finding::unanswered(w));
-    }
-    if let Some(warning) = warnings::untested_version(w) {
-        return Some(Finding::new(warning.to_string()));
     }
     let oldest =
         w.etcd.versions.values().filter(|version| etcd::concern(version, w.now_s).is_some()).min()?;

@@ -65,9 +65,6 @@ pub fn large_wal(w: &World) -> Option<Finding> {
 
 /// A finding if a database is near its quota, or this unit's disk has no room for a database at its quota.
 pub(super) fn room(w: &World) -> Option<Finding> {
-    if let Some(warning) = warnings::disk_filling(&w.host) {
-        return Some(Finding::new(warning.to_string()));
-    }
     let Some(largest) = w.etcd.largest_database_bytes.filter(|_| cluster::all_answer(w)) else {
         return Some(Finding::unanswered(w));
     };
@@ -78,6 +75,10 @@ pub(super) fn room(w: &World) -> Option<Finding> {
     let used = largest.saturating_mul(100) / quota;
     if used >= FILLING_PERCENT {
         return Some(near_quota(w, used));
+    }
+    // A forecast adds nothing to the warning about a disk that is filling already.
+    if warnings::disk_filling(&w.host).is_some() {
+        return None;
     }
     let log = w.host.disk.room.log_bytes;
     let place = format!("{} on {}", w.host.disk.place.data, w.unit);

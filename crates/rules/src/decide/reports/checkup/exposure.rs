@@ -6,7 +6,6 @@ use super::Finding;
 use crate::decide::access::listing::Rights;
 use crate::decide::access::{expiry, listing};
 use crate::decide::certificates;
-use crate::decide::reports::{monitoring, warnings};
 use crate::relations::Endpoint;
 use crate::relations::access::Holder;
 use crate::remedy::joined;
@@ -48,14 +47,13 @@ fn unrestricted_prometheus(w: &World, users: &Reading<Users>) -> Option<Finding>
     Some(finding.config(w, "client_access=by_role"))
 }
 
-/// A finding if a certificate that this unit uses, or one of its CAs, expires soon.
+/// The status shows only the most serious problem, which may hide a certificate that is about to expire.
 pub(super) fn certificates(w: &World) -> Option<Finding> {
     if w.host.tls.certificates.is_none() {
         return Some(Finding::new("this unit has no certificates").see_status(w));
     }
     let urgent = certificates::expired(w).or_else(|| certificates::not_renewed(w));
-    let problem = urgent.map(|reason| reason.to_string());
-    problem.or_else(|| Some(warnings::ending(&w.host, w.now_s)?.to_string())).map(Finding::new)
+    urgent.map(|reason| Finding::new(reason.to_string()))
 }
 
 /// A finding if a named client's certificate needs renewal. Each renewal overwrites the previous archive, so the
@@ -73,9 +71,6 @@ pub fn client_certificates(w: &World) -> Option<Finding> {
 
 pub(super) fn monitoring(w: &World) -> Option<Finding> {
     let is_related = |endpoint| w.related.iter().any(|one| one.endpoint == endpoint);
-    if let Some(refusal) = monitoring::refused(w) {
-        return Some(Finding::new(refusal.to_string()));
-    }
     if is_related(Endpoint::CosAgent) || is_related(Endpoint::Prometheus) {
         let runs = w.host.daemons.monitor.as_ref().is_some_and(|service| service.state.up_s.is_some());
         let log = format!("juju exec --unit {} -- journalctl -u etcd-monitor -n 20", w.unit);

@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 use super::*;
 use crate::decide::Next;
 use crate::decide::rig::worlds::{consumer, converge_files, free, member, set_lifetime, settled, three};
-use crate::options::Options;
+use crate::options::{Calendar, Options};
 use crate::relations::access::{Grant, Holder};
 use crate::relations::port_trust::{Anchor, Trust};
+use crate::state::healed::Healed;
 use crate::step::Step;
 use crate::world::backups::{BackupReport, BackupService, Figures, PrivateKeys};
 use crate::world::lifetimes::Role;
@@ -40,6 +41,8 @@ impl Scene {
             kubernetes: Reading::Known(Kubernetes::Compacting),
             data: Verdict::Same,
             users: Reading::Known(Users::default()),
+            last_status: None,
+            failed_work: Vec::new(),
         };
         Scene { w, measured }
     }
@@ -128,6 +131,33 @@ fn any_certificate_of_the_chain_is_reported_before_it_expires() {
             assert_eq!(not_ok(ending), ["certificates"], "{role:?}, {days} days");
         }
     }
+}
+
+#[test]
+fn a_warning_of_the_status_is_a_finding_of_its_topic() {
+    let window_without_nftables = |it: &mut Scene| {
+        it.w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("Sun 12:00");
+        it.w.host.software.has_nftables = false;
+    };
+    assert_eq!(not_ok(window_without_nftables), ["options"]);
+    let mut scene = Scene::ready_for_production();
+    scene.w.host.member.healed = Some(Healed { at_s: scene.w.now_s, member: MemberId(7) });
+    scene.measured.sync = Reading::Known(Duration::from_millis(25));
+    let told = scene.told("disk");
+    assert!(told.starts_with("this unit's data was damaged") && told.contains("25 ms on etcd/0"), "{told}");
+}
+
+#[test]
+fn a_problem_without_a_check_of_its_own_is_not_ok() {
+    let mut split = Scene::in_zones(&["a", "b", "c"]);
+    split.w.etcd.rivals.extend("etcd/5".parse());
+    assert!(split.told("other-problems").starts_with("etcd/0 and etcd/5 each serve as a separate cluster"));
+    assert_eq!(not_ok(|it| it.measured.failed_work.push("cannot grow data/0".into())), ["other-problems"]);
+    let mut scene = Scene::ready_for_production();
+    scene.measured.last_status = Some("Cannot write the configuration".into());
+    assert!(
+        scene.told("other-problems").starts_with("the last hook reported: Cannot write the configuration; ")
+    );
 }
 
 #[test]

@@ -1,0 +1,80 @@
+//! The topics of `checkup`, and which of them each warning and status belongs to.
+
+use crate::reason::{AccessTrouble, BackupTrouble, HealthReason, Reason, Warning};
+
+/// A check, by its key in the results. The variants are in the order in which to mend them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub(super) enum Topic {
+    // These hold up every other change.
+    Options,
+    SameData,
+    Alarms,
+    Links,
+    OtherProblems,
+    Certificates,
+    ClientCertificates,
+    Voters,
+    Zones,
+    Disk,
+    Wal,
+    Room,
+    // The key comes before the store, which gets its first backup at once.
+    BackupsEncrypted,
+    BackupsOffTheMachines,
+    BackupsTaken,
+    BackupsKeys,
+    Monitoring,
+    ClientPort,
+    Compaction,
+    // An upgrade should have backups behind it, and one to another minor version outdates a drill.
+    Etcd,
+    BackupsDrilled,
+}
+
+impl Topic {
+    /// Only a warning about work in progress has no topic.
+    #[deny(clippy::wildcard_enum_match_arm, reason = "each new warning must declare its topic")]
+    pub(super) fn of_warning(warning: &Warning) -> Option<Topic> {
+        use Warning::*;
+        Some(match warning {
+            Paused { .. } | InMaintenance { .. } | CaChange { .. } => return None,
+            Access { trouble: AccessTrouble::Delayed { .. } } => return None,
+            DebugLogging | LogLevelIgnored | OptionIgnored { .. } | WindowSpent { .. } | NoNftables => {
+                Topic::Options
+            }
+            Crashing { .. } | OtherStarters { .. } | RelationUnread { .. } => Topic::OtherProblems,
+            Expiring { .. } | RequestOpen { .. } | CaRenewed { .. } | CaChanges { .. } => Topic::Certificates,
+            ClientExpiring { .. } | ClientCertificate { .. } => Topic::ClientCertificates,
+            Healed { .. } => Topic::Disk,
+            Filling { .. } | Fragmented { .. } | WasFull { .. } | NotDefragmented { .. } => Topic::Room,
+            DiskFilling { .. } | WalFillsDisk { .. } | NotGrown { .. } => Topic::Room,
+            KeptCopies { .. } | DataStays { .. } => Topic::Room,
+            Backups { trouble: BackupTrouble::NoRecipients { .. } } => Topic::BackupsEncrypted,
+            Backups { trouble: BackupTrouble::NoKey { .. } } => Topic::BackupsKeys,
+            Backups { .. } | WritesLost { .. } => Topic::BackupsTaken,
+            RequestRejected { .. } | Monitor { .. } => Topic::Monitoring,
+            PlainHttp | Access { .. } => Topic::ClientPort,
+            NoAutoCompaction => Topic::Compaction,
+            Untested { .. } => Topic::Etcd,
+        })
+    }
+
+    /// The topic of a status other than `active`, or of one part of it.
+    pub(super) fn of_status(reason: &Reason) -> Topic {
+        use HealthReason::*;
+        match reason {
+            Reason::Option(_) => Topic::Options,
+            Reason::Health(Diverged { .. } | NoMajority { .. } | Unverified { .. }) => Topic::SameData,
+            Reason::Health(NoSpace | NoSpaceRecovering | NoSpaceRemains { .. } | Corrupt { .. }) => {
+                Topic::Alarms
+            }
+            Reason::Health(AlarmsUnknown { .. }) => Topic::Alarms,
+            Reason::Health(PeerPortClosed { .. }) => Topic::Links,
+            Reason::Certificate(_) | Reason::CaChange { .. } => Topic::Certificates,
+            Reason::Health(Restarting { .. }) | Reason::Pause(_) => Topic::Voters,
+            _ if reason.is_unhealthy() => Topic::Voters,
+            _ => Topic::OtherProblems,
+        }
+    }
+}
