@@ -12,7 +12,6 @@ use anyhow::Result;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::decide::disasters::manual_restore;
 use etcd_charm_rules::decide::reports::diagnosis::Diagnosis;
-use etcd_charm_rules::decide::server::defragmentation;
 use etcd_charm_rules::world::{Health, Membership, World};
 
 pub(super) use self::unit_status::UnitStatus;
@@ -70,7 +69,7 @@ pub(super) async fn run(call: Call<'_>, mut observed: Observed) -> Result<Report
     let failure = verdict.map(|_| problems.join("; "));
     if let Some(why) = &failure {
         results.extend(status.news(&diagnosis).map(|text| ("diagnosis".to_owned(), text)));
-        if !known_world.is_some_and(is_planned) {
+        if !diagnosis.is_planned {
             status.block(&diagnosis, why, call.tools).await;
         }
     }
@@ -159,36 +158,11 @@ fn why_unhealthy(look: &Local) -> Option<String> {
     look.host.why_not_stop()
 }
 
-/// Whether the only members that are down were stopped on purpose.
-fn is_planned(world: &World) -> bool {
-    world.etcd.has_no_alarms()
-        && (defragmentation::unit_in_maintenance(world).is_some() || lacks_only_stopped(world))
-}
-
-fn lacks_only_stopped(world: &World) -> bool {
-    let Some(members) = world.members() else { return false };
-    let sick = Vec::from_iter(members.iter().filter(|member| !world.is_healthy(member.id)));
-    !sick.is_empty()
-        && sick.iter().all(|member| world.is_member_paused(member) || world.restarting_unit(member).is_some())
-}
-
 #[cfg(test)]
 mod tests {
     use etcd_charm_rules::decide::rig::worlds::{member, settled, three};
 
     use super::*;
-
-    #[test]
-    fn a_pause_excuses_only_the_paused_member() {
-        let down = Health::Unhealthy("unreachable".into());
-        let mut w = settled(0, &three());
-        w.etcd.health.insert(member(1, false).id, down.clone());
-        assert!(!is_planned(&w));
-        w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.is_paused = true;
-        assert!(is_planned(&w));
-        w.etcd.health.insert(member(2, false).id, down);
-        assert!(!is_planned(&w));
-    }
 
     #[test]
     fn a_joining_member_does_not_report_a_lost_quorum() {

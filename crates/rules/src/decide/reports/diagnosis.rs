@@ -35,6 +35,8 @@ pub struct Diagnosis {
     pub problems: Vec<Advice>,
     /// The warnings that the problems do not repeat.
     pub warnings: Vec<Warning>,
+    /// A member is paused, restarting or being defragmented, and the status reports no fault beside that.
+    pub is_planned: bool,
 }
 
 impl Diagnosis {
@@ -66,8 +68,16 @@ impl Diagnosis {
         if !parts.iter().any(|part| matches!(part, Reason::Pause(_) | Reason::Membership(_))) {
             problems.extend(absent_members(w));
         }
-        Diagnosis { status, problems, warnings: current_warnings(w) }
+        let is_blocked = status.as_ref().is_some_and(|status| status.kind() == StatusKind::Blocked);
+        let is_planned = !is_blocked && w.etcd.has_no_alarms() && has_planned_stop(w);
+        Diagnosis { status, problems, warnings: current_warnings(w), is_planned }
     }
+}
+
+fn has_planned_stop(w: &World) -> bool {
+    let mut down = w.members().unwrap_or_default().iter().filter(|member| !w.is_healthy(member.id));
+    down.any(|member| w.is_member_paused(member) || w.restarting_unit(member).is_some())
+        || defragmentation::unit_in_maintenance(w).is_some()
 }
 
 fn stopped(w: &World) -> Option<Reason> {
@@ -195,6 +205,19 @@ mod tests {
         w.host.tls.shell_profile = None;
         assert!(matches!(crate::decide::next(&w), Next::Do(_)));
         assert_eq!(problems(&w, &status, true), [status]);
+    }
+
+    #[test]
+    fn a_pause_excuses_only_the_paused_member() {
+        let is_planned = |w: &World| Diagnosis::of(w, None).is_planned;
+        let down = Health::Unhealthy("unreachable".into());
+        let mut w = settled(0, &three());
+        w.etcd.health.insert(three()[1].id, down.clone());
+        assert!(!is_planned(&w));
+        w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.is_paused = true;
+        assert!(is_planned(&w));
+        w.etcd.health.insert(three()[2].id, down);
+        assert!(!is_planned(&w));
     }
 
     #[test]
