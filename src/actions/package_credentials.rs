@@ -7,8 +7,8 @@ use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::times;
 use etcd_charm_rules::decide::access::people;
-use etcd_charm_rules::decide::ca_schedule;
 use etcd_charm_rules::decide::certificates::notice;
+use etcd_charm_rules::decide::{ca_change, ca_schedule};
 use etcd_charm_rules::issuing;
 use etcd_charm_rules::relations::access::Holder;
 use etcd_charm_rules::relations::certificates::Pair;
@@ -106,7 +106,7 @@ async fn package(world: &World, given: &Parameters, tools: &Tools) -> Result<Rep
         ("endpoints".to_owned(), endpoints.join(",")),
         ("copy.cmd".to_owned(), format!("juju scp {}:etcd_credentials.tar.gz .", world.unit)),
     ]);
-    if ca_schedule::packs_old_server_ca(world) {
+    if ca_change::packs_old_server_ca(world) {
         let warning = "these credentials also trust the old server CA; issue them again after the CA rotation, once all \
             units are active";
         results.insert("warning".to_owned(), warning.to_owned());

@@ -7,8 +7,9 @@
 pub mod access;
 mod advice;
 pub mod backups;
-mod ca_change;
+pub mod ca_change;
 pub mod ca_schedule;
+mod ca_waits;
 pub mod certificates;
 mod daemon;
 pub mod data;

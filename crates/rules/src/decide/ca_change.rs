@@ -3,11 +3,10 @@
 //!
 //! Invariant: no unit is `active` before the last restart of a change that an operator has requested.
 
-use etcd_charm_ports::times;
-
 use super::access::{self, requested_rotation};
+use super::ca_schedule;
 use super::certificates::server_ca_progress;
-use crate::reason::{CaProgress, CaStep, CaWait};
+use crate::reason::{CaProgress, CaStep};
 use crate::world::World;
 
 /// The progress that keeps this unit `waiting`.
@@ -18,6 +17,14 @@ pub(super) fn progress(w: &World) -> Option<CaProgress> {
     let progress = most_urgent(w)?;
     let also = requested_rotation::awaited_provider(w).filter(|wait| *wait != progress.wait);
     Some(CaProgress { also, ..progress })
+}
+
+/// Whether a copy of this unit's `ca.crt` would go on trusting a server CA that is being replaced.
+pub fn packs_old_server_ca(w: &World) -> bool {
+    let (Some(own), Some(goal)) = (&w.host.tls.certificates, ca_schedule::server_cas(w)) else {
+        return false;
+    };
+    !goal.contains_all(&own.trusted) && progress(w).is_some()
 }
 
 fn most_urgent(w: &World) -> Option<CaProgress> {
@@ -31,15 +38,4 @@ fn most_urgent(w: &World) -> Option<CaProgress> {
     let all = [rotation, server_ca_progress::of(w), access::progress::of_client_authority(w)];
     let first = all.into_iter().flatten().min_by_key(|one| (one.deadline_s.unwrap_or(u64::MAX), one.step))?;
     Some(CaProgress { step: first.step.max(first_step), ..first })
-}
-
-/// The report of a step that waits for the units or for a CA.
-pub(super) fn waiting(w: &World, step: CaStep, wait: CaWait) -> CaProgress {
-    CaProgress { is_rotation: w.is_rotating(), step, wait, deadline_s: None, also: None }
-}
-
-/// The report of a step that gives clients time to load `what`.
-pub(super) fn waiting_for_clients(w: &World, step: CaStep, what: &'static str, until_s: u64) -> CaProgress {
-    let wait = CaWait::Clients { until: times::deadline(until_s), what };
-    CaProgress { deadline_s: Some(until_s), ..waiting(w, step, wait) }
 }

@@ -4,7 +4,6 @@
 use etcd_charm_ports::times;
 use etcd_charm_ports::tls::{self, Bundle, Certificate};
 
-use super::ca_change;
 use crate::reason::Warning;
 use crate::relations::access::Holder;
 use crate::relations::port_trust::generation;
@@ -108,14 +107,8 @@ pub fn packed_until(w: &World, certificate: &str, holder: Holder) -> Option<End>
     goal.certificates().iter().map(end).chain([admitted_until(w, &leaf, holder)]).min()
 }
 
-/// Whether a copy of this unit's `ca.crt` would go on trusting a server CA that is being replaced.
-pub fn packs_old_server_ca(w: &World) -> bool {
-    let (Some(own), Some(goal)) = (&w.host.tls.certificates, server_cas(w)) else { return false };
-    !goal.contains_all(&own.trusted) && ca_change::progress(w).is_some()
-}
-
 /// The CAs by which clients recognize the members once any change that is under way is over.
-fn server_cas(w: &World) -> Option<Bundle> {
+pub(super) fn server_cas(w: &World) -> Option<Bundle> {
     if let Some(ca) = internal_ca(w) {
         return Bundle::parse(&ca.to_pem()).ok();
     }

@@ -1,7 +1,7 @@
 //! How far a change of the CAs that the two ports trust has got.
 
 use super::{grants, handed, trust};
-use crate::decide::ca_change::{waiting, waiting_for_clients};
+use crate::decide::ca_waits::{waiting, waiting_for_clients};
 use crate::decide::delay::{Delay, NEW_CERTIFICATES, WAITED_S};
 use crate::decide::rotation::{who_does_not, who_does_not_trust};
 use crate::reason::{CaProgress, CaStep, CaWait, Warning};

@@ -10,7 +10,7 @@ use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::tls::Bundle;
 
 use super::{grants, progress};
-use crate::decide::ca_change::waiting;
+use crate::decide::ca_waits::waiting;
 use crate::decide::certificates::ca_rotation;
 use crate::reason::{CaProgress, CaStep, CaWait};
 use crate::relations::access::{AccessList, Holder};

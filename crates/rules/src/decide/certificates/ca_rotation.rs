@@ -9,7 +9,7 @@ use etcd_charm_ports::tls::{self, Bundle, PemError};
 use super::client_time::{Load, Round};
 use super::{deadlines, notice};
 use crate::decide::Next;
-use crate::decide::ca_change::waiting;
+use crate::decide::ca_waits::waiting;
 use crate::decide::rotation::{self, may_have_certificates, trusts, who_does_not, who_needs_more};
 use crate::reason::{CaProgress, CaStep, CaWait, Reason, StepReason};
 use crate::relations::ca_trust::{ClientsTold, UnitTrust};

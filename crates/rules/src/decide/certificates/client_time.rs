@@ -7,7 +7,7 @@
 use etcd_charm_ports::tls::{self, Bundle, Certificate};
 
 use super::server_ca_progress::is_switching;
-use crate::decide::ca_change::waiting_for_clients;
+use crate::decide::ca_waits::waiting_for_clients;
 use crate::decide::delay::{Delay, NEW_CERTIFICATES, WAITED_S};
 use crate::decide::{Next, Waiting};
 use crate::reason::{CaStep, Reason};

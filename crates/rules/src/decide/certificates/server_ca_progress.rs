@@ -4,7 +4,7 @@
 //! is a requested switch, and the record follows once that switch is complete.
 
 use super::ca_rotation;
-use crate::decide::ca_change::waiting;
+use crate::decide::ca_waits::waiting;
 use crate::decide::rotation::who_does_not;
 use crate::reason::{CaProgress, CaStep, CaWait};
 use crate::relations::ca_trust::SOURCE;

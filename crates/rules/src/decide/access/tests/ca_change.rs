@@ -1,6 +1,6 @@
 //! The status during a change of CAs.
 
-use crate::decide::ca_schedule::packs_old_server_ca;
+use crate::decide::ca_change::packs_old_server_ca;
 use crate::decide::next;
 use crate::decide::rig::access::Cluster;
 use crate::decide::rig::worlds::done;
