@@ -157,11 +157,11 @@ pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Del
     // Until this unit has published its port trust, as after a refresh from the Python charm, there is no record of
     // what it has handed out. The CAs of the pairs in its relations then take that record's place.
     let mut handed = if before.are_known() { before.handed.clone() } else { held.clone() };
-    add_named_clients(w, access, &mut handed, &mut now);
     // The databag may still list a CA that this hook has already removed from the port trust. That CA is left out, or a
     // delay that runs for a different CA would make the ports trust it again.
     let trusted = &w.host.tls.port_trust.record.trust;
     handed.retain(|anchor| !before.are_known() || trusted.is_empty() || trusted.contains(anchor));
+    add_named_clients(w, access, &mut handed, &mut now);
     let all = &now | &handed;
     if w.has_unread_credentials() {
         let unknown = w.host.tls.port_trust.record.trust.iter().filter(|_| !before.are_known());
