@@ -86,7 +86,11 @@ fn time_for_clients(world: &World, plan: &Plan) -> String {
 /// What the rotation leaves of a provider's certificates, and how to end that.
 fn provider_warning(world: &World, plan: &Plan) -> String {
     let server_keys = if plan.replaces_server_keys { "" } else { " and the server keys" };
-    let unchanged = format!("the server CA of {}{server_keys} will not change", world.authority.signer());
+    let provider = world.authority.relation.as_ref().map(|(_, application)| application.as_str());
+    let unchanged = format!(
+        "the server CA of {}{server_keys} will not change",
+        provider.unwrap_or("the removed provider")
+    );
     let (consequence, option) = match plan.remaining_access {
         None => ("clients will still trust the old server certificates", "certificate_authority=internal"),
         Some(RemainingAccess::ServerKeys) => {
@@ -94,11 +98,7 @@ fn provider_warning(world: &World, plan: &Plan) -> String {
         }
         Some(RemainingAccess::ProvidersKeys) => (
             "the server keys and all client keys that this CA has certified keep their access",
-            if world.authority.relation.is_some() {
-                "client_authority=own"
-            } else {
-                "certificate_authority=internal"
-            },
+            if provider.is_some() { "client_authority=own" } else { "certificate_authority=internal" },
         ),
     };
     format!(
