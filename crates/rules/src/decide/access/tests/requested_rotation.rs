@@ -85,7 +85,7 @@ fn a_silent_provider_delays_only_the_server_keys() {
     let mut cluster = with_silent_provider();
     let waits = "waiting Changing the CA: CA rotation, step 3 of 3: waiting for a new server key from easyrsa; if it \
         cannot issue one: juju config etcd certificate_authority=internal";
-    assert!(cluster.status(1).starts_with(waits), "{}", cluster.status(1));
+    assert_eq!(cluster.status(1), waits);
     cluster.is_provider_silent = false;
     cluster.wait(0);
     assert_eq!(cluster.status(1), "active Healthy with 3 known peers");

@@ -172,6 +172,7 @@ impl Cluster {
         w.options = Options::parse(&self.options);
         w.leadership = if at == self.leader { Leadership::Leader } else { Leadership::Follower };
         (w.authority.answer, w.attempts) = (AuthorityReply::Usable(offer.clone()), Attempts::default());
+        w.authority.created.ca = Some(offer.ca.clone());
         (w.juju.related, w.juju.unread) = Default::default();
         self.clients.iter().for_each(|client| client.show(w, published));
         self.look(at)
