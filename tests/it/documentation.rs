@@ -50,6 +50,7 @@ readings! {
     how_to_deploy_back_up_and_restore: [
         "docs/how-to/deploy.md",
         "docs/how-to/monitor.md",
+        "docs/how-to/automate.md",
         "docs/how-to/back-up.md",
         "docs/how-to/undo-a-mistake.md",
         "docs/how-to/restore.md"
