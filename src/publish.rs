@@ -56,7 +56,9 @@ pub async fn publish(mut world: World, mut reason: Reason, tools: &Tools) -> Res
         }
     }
     databags(&world, &publication, tools).await?;
-    if let (Ok(Some(Some(trouble))), Reason::Healthy { warnings, .. }) = (&recorded, &mut reason) {
+    if let (Ok(Some(Some(trouble))), Reason::Healthy { warnings, .. } | Reason::CaChange { warnings, .. }) =
+        (&recorded, &mut reason)
+    {
         let position = warnings.iter().take_while(|warning| warning.has(Flag::ThreatensCluster)).count();
         warnings.insert(position, Warning::Access { trouble: trouble.clone() });
     }
