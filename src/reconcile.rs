@@ -40,6 +40,9 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     crate::earlier_release::note(context);
     crate::moving_in::move_in()?;
     act::clean_up_killed_defragmentation().await;
+    if event == Event::UpdateStatus {
+        act::recheck_refused_store().await;
+    }
     let tools = &hook.tools;
     let (world, reason) = loop {
         let facts = observe::facts(context, event.clone(), tools).await?;

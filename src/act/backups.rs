@@ -12,7 +12,9 @@ use etcd_charm_ports::paths::backups::{
 };
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::state::StateFile;
-use etcd_charm_rules::world::backups::{BackupReport, BackupService, Location, Settings, StoreCheck};
+use etcd_charm_rules::world::backups::{
+    BackupReport, BackupService, Location, Settings, StoreCheck, StoreFailure,
+};
 
 use crate::observe;
 
@@ -28,6 +30,20 @@ pub(crate) async fn await_backup_report(condition: impl Fn(&BackupReport) -> boo
 /// failure here does not fail the action.
 pub(crate) fn tell_service() {
     let _ = files::write_atomic(Path::new(WORK).join(LOOK_AGAIN), b"", 0o600);
+}
+
+/// Lets the service try a refused store again, because no hook announces that a bucket was created or a policy changed.
+pub(crate) async fn recheck_refused_store() {
+    let Some(before) = observe::backup_report().filter(|report| report.is_fresh(clock::now_s())) else {
+        return;
+    };
+    let StoreCheck::Failed(StoreFailure { needs_correction: true, attempts, .. }) = before.store_check else {
+        return;
+    };
+    tell_service();
+    // The next failure may be that of a request from before this hook.
+    let is_outdated = |report: &BackupReport| matches!(&report.store_check, StoreCheck::Failed(failure) if failure.attempts <= attempts + 1);
+    await_backup_report(|report| !is_outdated(report)).await;
 }
 
 /// Starts the backup service with these settings, and hands it any log that has waited for a store.

@@ -8,6 +8,7 @@ import os
 import pathlib
 
 import jubilant
+import pytest
 
 UPDATE_STATUS_INTERVAL = "60m"
 BASE = "ubuntu@24.04"
@@ -15,10 +16,15 @@ CHARMS = pathlib.Path(os.environ["TEST_CHARMS"])
 UNITS = ["etcd/0", "etcd/1", "etcd/2"]
 
 
-def wait(juju, is_ready=jubilant.all_active):
-    return juju.wait(
-        lambda status: is_ready(status, "etcd") and jubilant.all_agents_idle(status), error=jubilant.any_error
-    )
+def documented_wait():
+    page = pathlib.Path(__file__).parents[2] / "docs/how-to/automate.md"
+    source = page.read_text().split("```python\n")[1].split("```")[0]
+    names = {"jubilant": jubilant}
+    exec(source, names)
+    return names["wait"]
+
+
+wait = documented_wait()
 
 
 def shell(juju, unit, line):
@@ -57,7 +63,11 @@ def add_a_store_with_a_wrong_key(juju):
     config = {"bucket": "backups", "endpoint": deploy_store(juju), "access-key": "test-access-key"}
     juju.deploy(CHARMS / "s3-integrator.charm", base=BASE, config=config | {"secret-key": "mistyped"})
     juju.integrate("etcd", "s3-integrator")
-    assert wait(juju, jubilant.all_blocked).apps["etcd"].app_status.current == "blocked"
+    with pytest.raises(jubilant.WaitError):
+        wait(juju)
+    etcd = juju.status().apps["etcd"]
+    assert etcd.app_status.current == "blocked"
+    assert all("rejects the credentials" in unit.workload_status.message for unit in etcd.units.values())
     backups = juju.run("etcd/leader", "health").results["backups"]
     assert backups["state"] != "ok"
     assert not backups.keys() & {"last-backup-time", "log-lag-seconds"}

@@ -31,6 +31,15 @@ fn a_machine_that_returns_wakes_the_others(model: &Model) {
     model.settle(3);
 }
 
+fn a_read_only_directory_is_a_warning_in_the_same_hook(model: &Model) {
+    for unit in model.units("etcd") {
+        model.shell(&unit, "mkdir /srv/b; mount -t tmpfs -o ro,size=2g share /srv/b");
+    }
+    model.configure("backup_directory=/srv/b").wait_all_idle();
+    assert_eq!(application_status(model), "active");
+    assert!(model.shown("etcd/1").contains("cannot write to /srv/b"), "{}", model.shown("etcd/1"));
+}
+
 #[test]
 fn the_applications_status_follows_its_units_after_a_reboot_and_an_attached_resource() {
     let model = cluster(PRESENT, 3, &[]);
@@ -41,6 +50,7 @@ fn the_applications_status_follows_its_units_after_a_reboot_and_an_attached_reso
     let empty = tempfile::NamedTempFile::with_suffix(".gz").unwrap();
     model.attach(&format!("snapshot={}", empty.path().display())).settle(3);
     the_application_shows_a_paused_follower(&model);
+    a_read_only_directory_is_a_warning_in_the_same_hook(&model);
     model.assert_no_hook_failed();
 }
 

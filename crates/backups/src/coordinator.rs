@@ -40,7 +40,7 @@ mod uploads;
 pub(crate) mod view;
 
 use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion};
-use etcd_charm_rules::world::backups::{Settings, StoreFailure};
+use etcd_charm_rules::world::backups::Settings;
 
 use self::clocks::{ClockReading, TimeRange};
 use self::divergence::ComparisonStart;
@@ -97,8 +97,6 @@ pub(crate) struct Coordinator {
     listings: ListingSchedule,
     /// What the last successful listing has shown.
     findings: Option<Findings>,
-    /// Why the first listing with the present location and credentials has last failed.
-    store_failure: Option<StoreFailure>,
     /// The store's tip, if the member has proved to have it and has been at a later revision ever since.
     proved_tip: Option<Tip>,
     /// Since when the listings have shown that nobody brings this member's writes to the store.
@@ -129,7 +127,6 @@ impl Coordinator {
             compared: None,
             listings,
             findings: None,
-            store_failure: None,
             proved_tip: None,
             vacant_since: None,
             recorder: Recorder::Idle,

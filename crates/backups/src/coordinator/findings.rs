@@ -93,7 +93,7 @@ impl Coordinator {
     /// `writer` is a random number for the timeline's id, in case this unit founds one.
     pub fn end_listing(&mut self, start: ListingStart, found: Found<'_>, spool: &[Segment], writer: u32) {
         let Found { source, manifest, answer } = found;
-        self.store_check_passes();
+        self.note_listed();
         // This comes first, because the next call forgets the timelines that have just been uploaded.
         let is_tip_outdated = self.has_recorded_beyond_tip(source);
         self.check_own_timelines(source, spool);

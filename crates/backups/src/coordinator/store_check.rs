@@ -21,6 +21,9 @@ pub(super) struct StoreAccess {
     is_listed: bool,
     /// The digests with which a listing has ever succeeded, oldest first.
     worked: Vec<String>,
+    /// Why the check of `present` has last failed. It is saved, so that a reboot does not hide a refusal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    failure: Option<StoreFailure>,
 }
 
 impl StoreAccess {
@@ -30,9 +33,11 @@ impl StoreAccess {
         let present = digest(settings);
         match last {
             Some(last) if last.present == present => last,
-            Some(last) => StoreAccess { present, is_listed: false, worked: last.worked },
-            None if was_in_use => StoreAccess { worked: vec![present.clone()], present, is_listed: true },
-            None => StoreAccess { present, is_listed: false, worked: Vec::new() },
+            Some(last) => StoreAccess { present, is_listed: false, worked: last.worked, failure: None },
+            None if was_in_use => {
+                StoreAccess { worked: vec![present.clone()], present, is_listed: true, failure: None }
+            }
+            None => StoreAccess { present, is_listed: false, worked: Vec::new(), failure: None },
         }
     }
 
@@ -57,6 +62,7 @@ impl Coordinator {
             return;
         };
         access.is_listed = true;
+        access.failure = None;
         access.worked.retain(|digest| *digest != access.present);
         access.worked.push(access.present.clone());
         if access.worked.len() > REMEMBERED_MAX {
@@ -64,17 +70,27 @@ impl Coordinator {
         }
     }
 
+    /// A regular listing passes the check too, unless that has found a directory in which nothing can be written.
+    pub(super) fn note_listed(&mut self) {
+        if self.store_check() == StoreCheck::Pending {
+            self.store_check_passes();
+        }
+    }
+
     /// `is_refused`: the store has rejected the credentials, denied access, or has no such bucket.
     pub fn store_check_fails(&mut self, why: String, problem: BackupProblem, is_refused: bool) {
-        let has_worked = self.saved.store_access.as_ref().is_some_and(|it| it.worked.contains(&it.present));
-        self.store_failure = Some(StoreFailure { why, problem, needs_correction: is_refused && !has_worked });
+        let Some(access) = &mut self.saved.store_access else { return };
+        let needs_correction = is_refused && !access.worked.contains(&access.present);
+        let attempts = access.failure.as_ref().map_or(0, |last| last.attempts) + 1;
+        access.failure = Some(StoreFailure { why, problem, needs_correction, attempts });
     }
 
     pub(super) fn store_check(&self) -> StoreCheck {
-        if !self.needs_store_check() {
-            return StoreCheck::Passed;
+        match &self.saved.store_access {
+            Some(StoreAccess { is_listed: true, .. }) => StoreCheck::Passed,
+            Some(StoreAccess { failure: Some(failure), .. }) => StoreCheck::Failed(failure.clone()),
+            Some(_) | None => StoreCheck::Pending,
         }
-        self.store_failure.clone().map_or(StoreCheck::Pending, StoreCheck::Failed)
     }
 }
 
@@ -105,6 +121,7 @@ mod tests {
         let mut first = start("/a", SavedState::default());
         assert_eq!(first.store_check(), StoreCheck::Pending);
         assert!(needs_correction_after_refusal(&mut first));
+        assert_eq!(start("/a", first.saved.clone()).store_check(), first.store_check(), "after a restart");
         first.store_check_passes();
         assert_eq!(start("/a", first.saved.clone()).store_check(), StoreCheck::Passed);
 

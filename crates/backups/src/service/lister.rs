@@ -1,6 +1,8 @@
 //! The service's listings of the store.
 
-use anyhow::Result;
+use anyhow::{Error, Result};
+use etcd_charm_rules::reason::BackupProblem;
+use etcd_charm_rules::world::backups::Location;
 use tokio::sync::Mutex;
 
 use super::shared::{Shared, Task, random_writer};
@@ -67,19 +69,24 @@ impl<'a> Lister<'a> {
     }
 
     /// Tries new settings with a single list request, because a hook waits for the result and a complete listing can
-    /// take minutes.
+    /// take minutes. A directory must also be writable; if it is not, the listings still go on.
     async fn check_store(&self) -> Result<()> {
         let shared = self.shared;
-        let listed = async { shared.store()?.children(&shared.settings.source).await }.await;
-        match &listed {
-            Ok(_) => shared.coordinator().store_check_passes(),
-            Err(error) => {
-                let why = format!("{error:#}").replace(char::is_control, " ");
-                let problem = store::problem_of(error).unwrap_or_default();
-                shared.coordinator().store_check_fails(why, problem, store::denies_access(error));
-            }
+        let fail = |error: &Error| {
+            let why = format!("{error:#}").replace(char::is_control, " ");
+            let problem = store::problem_of(error).unwrap_or(match shared.settings.location {
+                Location::Directory(_) => BackupProblem::DirectoryUnusable,
+                Location::Bucket(_) | Location::Container(_) => BackupProblem::default(),
+            });
+            shared.coordinator().store_check_fails(why, problem, store::denies_access(error));
+        };
+        let store = shared.store().inspect_err(fail)?;
+        store.children(&shared.settings.source).await.inspect_err(fail)?;
+        match store.writer(&shared.settings).check_directory().await {
+            Ok(()) => shared.coordinator().store_check_passes(),
+            Err(error) => fail(&error),
         }
-        listed.map(drop)
+        Ok(())
     }
 
     async fn look(&self, known: &mut Known, start: ListingStart) -> Result<()> {

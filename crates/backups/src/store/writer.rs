@@ -64,6 +64,18 @@ impl Writer<'_> {
         Ok(self.in_directory(|directory, _| Ok(room::is_mounted(&directory))).await? == Some(false))
     }
 
+    /// Fails if the store is a directory that is read-only or full. Nothing stays in it.
+    pub(crate) async fn check_directory(&self) -> Result<()> {
+        let quota_bytes = self.settings.quota_bytes;
+        let check = move |directory: PathBuf, own: PathBuf| {
+            let folder = if own.is_dir() { &own } else { &directory };
+            tempfile::tempfile_in(folder)
+                .with_context(|| format!("cannot write to {}", directory.display()))?;
+            room::check_for_good(&directory, 0, quota_bytes)
+        };
+        self.in_directory(check).await.map(drop)
+    }
+
     /// Fails if the store is a directory that lacks this application's folder.
     async fn check_folder(&self) -> Result<()> {
         let check = |_, own: PathBuf| {

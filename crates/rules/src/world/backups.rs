@@ -237,7 +237,7 @@ pub enum StoreCheck {
     Passed,
     /// No listing has ended yet.
     Pending,
-    /// Every listing has failed so far.
+    /// Every check has failed so far.
     Failed(StoreFailure),
 }
 
@@ -251,6 +251,8 @@ pub struct StoreFailure {
     pub problem: BackupProblem,
     /// The store refuses access, and this location and these credentials have never worked on this unit.
     pub needs_correction: bool,
+    /// How often the check has failed, by which a hook recognizes a new result.
+    pub attempts: u64,
 }
 
 impl BackupReport {

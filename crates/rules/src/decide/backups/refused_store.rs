@@ -42,8 +42,12 @@ mod tests {
     fn with_failure(needs_correction: bool) -> World {
         let mut w = settled(0, &three());
         let problem = BackupProblem::CredentialsRejected;
-        let store_check =
-            StoreCheck::Failed(StoreFailure { why: "wrong key".into(), problem, needs_correction });
+        let store_check = StoreCheck::Failed(StoreFailure {
+            why: "wrong key".into(),
+            problem,
+            needs_correction,
+            attempts: 1,
+        });
         let report = BackupReport { at_s: w.now_s, may_pass: true, store_check, ..BackupReport::default() };
         w.host.daemons.backups = Some(BackupService { report: Some(report), ..BackupService::default() });
         w
