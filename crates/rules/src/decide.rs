@@ -44,7 +44,7 @@ use self::versions::{
     attached_snap, install, old_revisions, release, snapd, upgrade, upgrade_window, v2_cleanup,
 };
 use crate::event::{Event, LeavingHook};
-use crate::reason::Reason;
+use crate::reason::{Reason, Short, StepReason};
 use crate::world::World;
 
 /// Why the hook must fail, given the status of its run: Juju would otherwise take away something that is
@@ -225,10 +225,20 @@ fn serve(w: &World) -> Option<Next> {
         .or_else(|| users::next(w, &grants::current(w)).filter(|_| keeps_users))
         .or_else(|| service::mend(w))
         .or_else(|| etcd_users::next(w))
-        .or_else(|| defragmentation::is_own_member_in_maintenance(w).then(|| status::next(w)))
+        .or_else(|| defragmentation::is_own_member_in_maintenance(w).then(|| during_own_defragmentation(w)))
         .or_else(|| membership::next(w))
         .or_else(|| restoring::under_way(w).map(Next::Done))
         .or_else(|| deleted::replace_member(w))
+}
+
+/// Another unit's action is defragmenting this unit's member. That is no fault, but it postpones every change.
+fn during_own_defragmentation(w: &World) -> Next {
+    if w.host.server.restart_due.is_some() || matches!(change(w), Some(Next::Do(_))) {
+        let what = "Waiting until this member has been defragmented";
+        let reason = StepReason::Pending { what: what.to_owned(), summary: Short::new(what) };
+        return Next::Wait(Waiting::Members(reason.into()));
+    }
+    status::next(w)
 }
 
 /// Planned changes, each of which may restart the member: other settings, another etcd, another place.

@@ -348,6 +348,18 @@ mod tests {
     }
 
     #[test]
+    fn a_unit_whose_member_is_being_defragmented_is_not_active_with_an_unapplied_option() {
+        let mut w = during_the_action(1);
+        w.etcd.own_server = OwnServer::Silent("timed out".into());
+        w.juju.options.as_mut().unwrap().quota_backend_bytes = 3_000_000_000;
+        let Next::Wait(waiting) = crate::decide::next(&w) else { panic!("the hook ends") };
+        assert_eq!(
+            waiting.reason().status().to_string(),
+            "waiting Waiting until this member has been defragmented"
+        );
+    }
+
+    #[test]
     fn the_actions_locks_excuse_only_one_running_member() {
         let changes: [fn(&mut World); 4] = [
             |w| w.etcd.restart_holders.clear(),
