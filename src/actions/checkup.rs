@@ -61,7 +61,7 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
     // The comparison may have changed what the rules know about the members' data.
     let world =
         if has_news(&data, world) { look_again(call).await.unwrap_or(with_links) } else { with_links };
-    let status = UnitStatus::stored(tools).await;
+    let status = UnitStatus::read(call, world.own_status().is_some() && world.etcd.is_all_well()).await;
     let measured = Measured {
         sync,
         is_in_lxd: is_in_lxd(),

@@ -155,7 +155,8 @@ pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
     diagnosed.retain(|one| own.iter().all(|(_, finding)| finding.as_ref() != Some(&one.finding)));
     let check = |(topic, own): (Topic, Option<Finding>)| {
         let in_topic = diagnosed.iter().filter(|one| one.topic == topic);
-        let listed = in_topic.filter(|one| !(one.is_measured_too && own.is_some()));
+        let is_measured = own.as_ref().is_some_and(|own| *own != Finding::unanswered(w));
+        let listed = in_topic.filter(|one| !(one.is_measured_too && is_measured));
         let findings = listed.map(|one| one.finding.clone()).chain(own.clone());
         Check { topic: topic.into(), finding: findings.reduce(Finding::and) }
     };

@@ -108,7 +108,7 @@ fn problems_in(w: &World, reason: &Reason) -> Vec<Advice> {
     }
 }
 
-fn with_remedy(w: &World, reason: &Reason) -> Advice {
+pub(super) fn with_remedy(w: &World, reason: &Reason) -> Advice {
     let application = w.unit.application();
     match reason {
         // Scripts compare this status as a whole, so it has no remedy of its own.

@@ -2,7 +2,7 @@
 
 use super::topic::Topic;
 use super::{Finding, Kubernetes, Measured};
-use crate::decide::reports::diagnosis::Diagnosis;
+use crate::decide::reports::diagnosis::{Diagnosis, with_remedy};
 use crate::reason::{Reason, Warning};
 use crate::world::{Reading, World};
 
@@ -10,7 +10,7 @@ use crate::world::{Reading, World};
 pub(super) struct Diagnosed {
     pub topic: Topic,
     pub finding: Finding,
-    /// The topic's own check looks at the same facts. If it has a finding, that is reported instead.
+    /// The topic's own check looks at the same facts. If it can judge them and has a finding, that is reported instead.
     pub is_measured_too: bool,
 }
 
@@ -18,7 +18,7 @@ pub(super) struct Diagnosed {
 pub(super) fn all(w: &World, measured: &Measured) -> Vec<Diagnosed> {
     let Diagnosis { status, warnings, .. } = Diagnosis::of(w, None);
     let mut all = match &status {
-        Some(status) => status.parts().into_iter().map(of_status).collect(),
+        Some(status) => status.parts().into_iter().map(|part| of_status(w, part)).collect(),
         None => Vec::from_iter(measured.last_status.iter().map(|message| of_last_hook(w, message))),
     };
     all.extend(measured.failed_work.iter().map(|message| of_last_hook(w, message)));
@@ -26,14 +26,14 @@ pub(super) fn all(w: &World, measured: &Measured) -> Vec<Diagnosed> {
     all
 }
 
-fn of_status(reason: &Reason) -> Diagnosed {
+fn of_status(w: &World, reason: &Reason) -> Diagnosed {
     let topic = Topic::of_status(reason);
     let problem = match reason {
         // Its warnings have their own topics.
         Reason::CaChange { progress, .. } => progress.to_string(),
-        _ => reason.to_string(),
+        _ => with_remedy(w, reason).to_string(),
     };
-    let is_measured_too = matches!(topic, Topic::SameData | Topic::Alarms | Topic::Links | Topic::Voters);
+    let is_measured_too = matches!(topic, Topic::SameData | Topic::Alarms | Topic::Links);
     Diagnosed { topic, finding: Finding::new(problem), is_measured_too }
 }
 

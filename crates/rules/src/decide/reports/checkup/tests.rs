@@ -97,6 +97,15 @@ fn a_cluster_that_lacks_nothing_has_no_steps() {
 }
 
 #[test]
+fn a_measurement_without_a_result_does_not_hide_a_lost_quorum() {
+    let mut scene = Scene::ready_for_production();
+    let last_known = scene.w.members().unwrap().to_vec();
+    scene.w.etcd.membership = crate::world::Membership::Unconfirmed { cause: "timed out".into(), last_known };
+    let steps = steps(&all(&scene.w, &scene.measured)).unwrap();
+    assert!(steps.contains("no quorum"), "{steps}");
+}
+
+#[test]
 fn what_is_counts_and_not_what_is_configured() {
     let plain = Reading::Known(Stored { encrypted: 3, plain: 1 });
     assert_eq!(not_ok(|it| it.measured.stored = plain), ["backups-encrypted"]);
