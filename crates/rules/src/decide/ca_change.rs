@@ -6,7 +6,7 @@
 use super::access::{self, requested_rotation};
 use super::ca_schedule;
 use super::certificates::server_ca_progress;
-use crate::reason::{CaProgress, CaStep};
+use crate::reason::{CaProgress, CaStep, CaWait};
 use crate::world::World;
 
 /// The progress that keeps this unit `waiting`.
@@ -35,7 +35,34 @@ fn most_urgent(w: &World) -> Option<CaProgress> {
         Some(_) => CaStep::Switch,
         None => CaStep::Trust,
     };
-    let all = [rotation, server_ca_progress::of(w), access::progress::of_client_authority(w)];
+    let server_ca = server_ca_progress::of(w);
+    let all = [rotation, server_ca.clone(), access::progress::of_client_authority(w)];
     let first = all.into_iter().flatten().min_by_key(|one| (one.deadline_s.unwrap_or(u64::MAX), one.step))?;
-    Some(CaProgress { step: first.step.max(first_step), ..first })
+    let wait = naming_server_ca(first.wait, server_ca.map(|progress| progress.wait));
+    Some(CaProgress { step: first.step.max(first_step), wait, ..first })
+}
+
+/// Only the earliest deadline is shown, and both may pass between two hooks. So a running delay for the server CA says
+/// what clients must load: credentials that are issued then are right for both.
+fn naming_server_ca(earliest: CaWait, server_ca: Option<CaWait>) -> CaWait {
+    match (earliest, server_ca) {
+        (CaWait::Clients { until, .. }, Some(CaWait::Clients { what, .. })) => {
+            CaWait::Clients { until, what }
+        }
+        (earliest, _) => earliest,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deadline_for_new_certificates_does_not_hide_a_new_server_ca() {
+        let clients = |until: &str, what| CaWait::Clients { until: until.to_owned(), what };
+        let certificates = || clients("09:30", "their new certificates");
+        let both = naming_server_ca(certificates(), Some(clients("09:31", "the new CA")));
+        assert_eq!(both, clients("09:30", "the new CA"));
+        assert_eq!(naming_server_ca(certificates(), Some(CaWait::NewCas)), certificates());
+    }
 }

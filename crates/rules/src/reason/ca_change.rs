@@ -51,7 +51,8 @@ reasons! {
             | "waiting for a new server key from {provider}" | "waiting for a new server key",
         meaning: "On etcd 3.4, a member's server key gives access to its client port, so `rotate-ca` has requested a \
             renewal. The charm replaces its own CAs meanwhile, and adds this message to the other steps.",
-        remedy: "[Get the provider working](../how-to/certificates.md#renewal), or run the command in the status.";
+        remedy: "[Get the provider working](../how-to/certificates.md#renewal), or run the command in the status. \
+            That command changes the server CA, so generate the credentials of named clients again afterwards.";
     Leader
         Waiting: "waiting for the leader's next hook",
         meaning: "The leader has yet to record that the change has begun, or that it has ended.",
