@@ -264,8 +264,9 @@ create-backup:
     Take a full backup of this unit's member now, write it to the backup store, and verify it by reading it back.
 
     A lower `backup_keep`, `backup_retention` or `backup_log_window` keeps its delay of a day. The exception is a
-    `backup_directory` that has no space for this backup: the action then applies the lower setting, retries once, and
-    reports what it deleted in `backup.retention-applied`.
+    `backup_directory` that is too full for this backup, if the lower setting may free enough space. The action then
+    applies that setting, retries once, and reports what it deleted in `backup.retention-applied`. A directory must keep
+    a reserve free, and on etcd's own disk also as much as etcd's quota.
   params:
     accept-loss:
       type: boolean

@@ -8,6 +8,8 @@ use etcd_charm_ports::host::disk;
 use etcd_charm_ports::paths::{DATA, STORAGE_DATA};
 use etcd_charm_rules::world::room::for_member;
 
+use crate::store::StoreFull;
+
 pub(crate) const LOWER_RETENTION: &str =
     "lower backup_keep, backup_log_window and backup_retention, then run create-backup apply-retention=true";
 
@@ -19,22 +21,43 @@ pub(super) fn check(directory: &Path, bytes: u64) -> Result<()> {
 
 fn check_with_remedy(directory: &Path, bytes: u64, remedy: &str) -> Result<()> {
     directory.metadata().with_context(|| format!("cannot use the directory {}", directory.display()))?;
-    let needed = if data_disk().is_some() { for_member(bytes, 0) } else { bytes };
-    disk::check(directory, needed, remedy)
+    disk::check(directory, needed(bytes), remedy)
 }
 
-/// Fails unless this many bytes can stay in the directory for good. On etcd's own disk a whole quota must stay free:
-/// that lets the database grow to its quota, and then be defragmented to its present size.
+fn needed(bytes: u64) -> u64 {
+    if data_disk().is_some() { for_member(bytes, 0) } else { bytes }
+}
+
+/// The free space that the directory needs before this many bytes can stay in it for good. On etcd's own disk a whole
+/// quota must stay free: that lets the database grow to its quota, and then be defragmented to its present size.
+fn needed_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> u64 {
+    needed(if is_on_data_disk(directory) { bytes.saturating_add(quota_bytes) } else { bytes })
+}
+
+/// Fails unless this many bytes can stay in the directory for good. A lack of space is [`StoreFull`].
 pub(super) fn check_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> Result<()> {
-    if data_disk().is_none() || data_disk() != disk(directory) {
-        return check_with_remedy(directory, bytes, &format!("free some space, or {LOWER_RETENTION}"));
+    let needed_bytes = needed_for_good(directory, bytes, quota_bytes);
+    let checked = if is_on_data_disk(directory) {
+        let remedy = format!(
+            "free some space, lower quota_backend_bytes, back up to another disk or a bucket, or {LOWER_RETENTION}"
+        );
+        disk::check(directory, needed_bytes, &remedy).context(
+            "the directory is on etcd's own disk, which must keep at least as much free space as etcd's quota",
+        )
+    } else {
+        check_with_remedy(directory, bytes, &format!("free some space, or {LOWER_RETENTION}"))
+    };
+    match checked {
+        Err(cause) if cause.is::<disk::NoSpace>() => {
+            let missing_bytes = needed_bytes.saturating_sub(disk::free(directory)?.bytes);
+            Err(StoreFull { cause, missing_bytes }.into())
+        }
+        checked => checked,
     }
-    let remedy = &format!(
-        "free some space, lower quota_backend_bytes, back up to another disk or a bucket, or {LOWER_RETENTION}"
-    );
-    disk::check(directory, for_member(bytes.saturating_add(quota_bytes), 0), remedy).context(
-        "the directory is on etcd's own disk, which must keep at least as much free space as etcd's quota",
-    )
+}
+
+fn is_on_data_disk(directory: &Path) -> bool {
+    data_disk().is_some() && data_disk() == disk(directory)
 }
 
 /// Whether a file system of its own is mounted on the directory.

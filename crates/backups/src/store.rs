@@ -62,8 +62,12 @@ pub(super) struct Missing;
 
 /// The error for a directory that lacks space for an object. A lack of scratch space is a different error.
 #[derive(Debug, thiserror::Error)]
-#[error("{0:#}")]
-pub struct StoreFull(Error);
+#[error("{cause:#}")]
+pub struct StoreFull {
+    pub(crate) cause: Error,
+    /// How much more free space the object needs.
+    pub missing_bytes: u64,
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error("no response within {} s", _0.as_secs())]

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use anyhow::{Error, Result, anyhow, ensure};
+use anyhow::{Context as _, Error, Result, anyhow, ensure};
 use etcd_charm_backups::backup::full::Taker;
-use etcd_charm_backups::backup::prune::{self, Deleted};
+use etcd_charm_backups::backup::prune::{self, Deleted, EarlyCut};
 use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::catalog::{Source, flaws, history};
 use etcd_charm_backups::coordinator::early_cut::Attempt;
@@ -106,24 +106,32 @@ async fn back_up(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Rep
     Ok(Report::of(results))
 }
 
-/// Takes the backup. If the store is full and a lower retention would free space, applies that and retries once.
+/// Takes the backup. If the store is full and a lower retention may free enough space, applies that and retries once.
 async fn take(taker: Taker<'_>, source: &Source, parameters: &Create, tools: &Tools) -> Outcome {
     let cuts_early = |attempt| prune::cuts_early(attempt, taker.settings, taker.work, source);
     let first = if parameters.apply_retention { Attempt::RetentionRequested } else { Attempt::Routine };
     if cuts_early(first) {
-        return take_after_cut(taker, "as requested", tools).await;
+        return take_after_cut(taker, plan_cut(taker, tools).await, "as requested", tools).await;
     }
-    let full = match telling(Box::pin(taker.take()), taker.progress, tools).await {
-        Err(error) if error.is::<StoreFull>() && cuts_early(Attempt::AfterFullStore) => {
-            return take_after_cut(taker, "because the store was full", tools).await;
-        }
-        // A bucket's error codes do not say reliably that it is full, so the operator decides.
-        Err(error) if is_refusal(&error) && cuts_early(Attempt::RetentionRequested) => {
-            Err(advise_cut(&error))
-        }
-        full => full,
+    let error = match telling(Box::pin(taker.take()), taker.progress, tools).await {
+        Ok(full) => return Outcome { full: Ok(full), cut: None },
+        Err(error) => error,
     };
-    Outcome { full, cut: None }
+    if let Some(StoreFull { missing_bytes, .. }) = error.downcast_ref()
+        && cuts_early(Attempt::AfterFullStore)
+        && let Ok(cut) = plan_cut(taker, tools).await
+        && cut.freed_bytes_max() >= *missing_bytes
+    {
+        return take_after_cut(taker, Ok(cut), "because the store was full", tools).await;
+    }
+    // A bucket's error codes do not say reliably that it is full, so the operator decides.
+    let may_need_cut = is_refusal(&error) && cuts_early(Attempt::RetentionRequested);
+    Outcome { full: Err(if may_need_cut { advise_cut(&error) } else { error }), cut: None }
+}
+
+async fn plan_cut(taker: Taker<'_>, tools: &Tools) -> Result<EarlyCut> {
+    let Taker { store, settings, work, client, .. } = taker;
+    telling(Box::pin(EarlyCut::plan(store, settings, work, client)), store.progress(), tools).await
 }
 
 fn advise_cut(error: &Error) -> Error {
@@ -134,17 +142,18 @@ fn advise_cut(error: &Error) -> Error {
 }
 
 /// A failure to delete must not prevent the backup. The services then finish the cut, because the manifest names it.
-async fn take_after_cut(taker: Taker<'_>, cause: &str, tools: &Tools) -> Outcome {
-    let Taker { store, settings, work, client, progress, .. } = taker;
+async fn take_after_cut(taker: Taker<'_>, cut: Result<EarlyCut>, cause: &str, tools: &Tools) -> Outcome {
+    let Taker { store, settings, progress, .. } = taker;
     let options = settings.retention().as_options();
     tools.progress(&format!("applying {options} now, {cause}")).await;
-    let pruning = Box::pin(prune::without_delay(store, settings, work, client));
+    let pruning = Box::pin(async { cut?.carry_out(store, settings).await });
     let effect = match telling(pruning, store.progress(), tools).await {
         Ok(deleted) => describe(deleted),
         Err(error) => format!("some expired backups may remain: {error:#}"),
     };
     let taker = Taker { applies_retention: true, ..taker };
     let full = telling(Box::pin(taker.take()), progress, tools).await;
+    let full = full.with_context(|| format!("the backup failed although {options} was applied early"));
     Outcome { full, cut: Some(format!("{options}, {cause}; {effect}")) }
 }
 

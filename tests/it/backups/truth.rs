@@ -214,7 +214,7 @@ fn a_tier_keeps_the_first_backup_of_its_period(model: &Model) {
     assert!(checked(model, UNIT, &[&format!("backup-id={first}")]).is_ok());
 }
 
-/// Both disks are smaller than the reserve that the charm keeps free, so they refuse every backup.
+/// A disk that is smaller than the reserve that the charm keeps free refuses every backup.
 fn only_a_full_store_ends_the_delay_of_a_lower_retention(model: &Model) {
     model.shell(UNIT, "head -c 1000000 /dev/urandom | bash -lc 'etcdctl put large'");
     for _ in 0..5 {
@@ -236,10 +236,16 @@ fn only_a_full_store_ends_the_delay_of_a_lower_retention(model: &Model) {
     assert_eq!(count(), before);
 
     model.shell(UNIT, "mount -o remount,size=64m /srv/b");
-    let (results, failure) = model.action(UNIT, &["create-backup"]);
+    let failure = model.failing_action(UNIT, &["create-backup"]);
+    assert_eq!(count(), before, "no deletion can free enough: {failure}");
+
+    let needed = failure.split(" MiB are needed").next().unwrap().rsplit(' ').next().unwrap();
+    let used = model.shell(UNIT, "df --output=used -BM /srv/b | tr -dc 0-9");
+    let size_mib = needed.parse::<u64>().unwrap() + used.parse::<u64>().unwrap() - 2;
+    model.shell(UNIT, &format!("mount -o remount,size={size_mib}m /srv/b"));
+    let results = model.run_action(UNIT, &["create-backup"]);
     let cut = text(&results["backup"]["retention-applied"]);
     assert!(cut.contains("because the store was full; deleted "), "{cut}");
-    assert!(failure.unwrap().contains("free some space"));
     assert!(count() < before);
 }
 

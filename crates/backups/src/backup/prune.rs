@@ -1,5 +1,6 @@
 //! Deletes expired objects from a store, for the service and for `create-backup`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Result;
@@ -30,33 +31,56 @@ pub struct Deleted {
     pub log_until: Option<i64>,
 }
 
-/// Deletes what the options do not keep, without waiting for the end of a lower retention's delay.
-pub async fn without_delay(
-    store: &Store,
-    settings: &Settings,
-    work: &Path,
-    client: &Client,
-) -> Result<Deleted> {
-    let source = listing::folded(store, &settings.source, Depth::All).await?;
-    let mut deleted = Deleted::default();
-    if source.timelines.is_empty() {
-        return Ok(deleted);
-    }
-    let manifests = manifests_for(settings.tiers, store, &source).await?;
-    let saved = state_file::resumed(work, settings);
-    let lineage = member::lineage(client, &source, settings, saved.era(settings)).await?;
-    let pruning = saved.early_cut(settings, &source, &manifests, lineage, state_file::time(work))?;
-    carry_out(store, settings, &source, &pruning).await?;
-    for expired in &pruning.expired {
-        match expired {
-            Expired::Full(_) => deleted.full_backups += 1,
-            Expired::Segment(segment) => {
-                deleted.log_until = deleted.log_until.max(Some(segment.last.revision))
-            }
-            Expired::Origin(_) | Expired::Drill(_) | Expired::Member(_) | Expired::Expiry(_) => {}
+/// The deletion of what the options do not keep, before the end of a lower retention's delay.
+pub struct EarlyCut {
+    source: Source,
+    pruning: Pruning,
+}
+
+impl EarlyCut {
+    /// Lists the store and decides what to delete. `work` has the service's saved state.
+    pub async fn plan(store: &Store, settings: &Settings, work: &Path, client: &Client) -> Result<EarlyCut> {
+        let source = listing::folded(store, &settings.source, Depth::All).await?;
+        if source.timelines.is_empty() {
+            return Ok(EarlyCut { source, pruning: Pruning { expiry: None, expired: Vec::new() } });
         }
+        let manifests = manifests_for(settings.tiers, store, &source).await?;
+        let saved = state_file::resumed(work, settings);
+        let lineage = member::lineage(client, &source, settings, saved.era(settings)).await?;
+        let pruning = saved.early_cut(settings, &source, &manifests, lineage, state_file::time(work))?;
+        Ok(EarlyCut { source, pruning })
     }
-    Ok(deleted)
+
+    /// An upper limit for the space that the cut frees. A listing has only coarse sizes of a change log, so one that
+    /// loses any segment counts as a whole.
+    pub fn freed_bytes_max(&self) -> u64 {
+        let mut bytes = 0;
+        let mut cut_logs = BTreeSet::new();
+        for expired in &self.pruning.expired {
+            match expired {
+                Expired::Full(full) => bytes += full.bytes.unwrap_or(0),
+                Expired::Segment(segment) => cut_logs.extend([segment.timeline]),
+                Expired::Origin(_) | Expired::Drill(_) | Expired::Member(_) | Expired::Expiry(_) => {}
+            }
+        }
+        let timelines = self.source.timelines.iter().filter(|timeline| cut_logs.contains(&timeline.id));
+        bytes + timelines.flat_map(|timeline| &timeline.log_sizes).map(|size| size.bytes).sum::<u64>()
+    }
+
+    pub async fn carry_out(&self, store: &Store, settings: &Settings) -> Result<Deleted> {
+        carry_out(store, settings, &self.source, &self.pruning).await?;
+        let mut deleted = Deleted::default();
+        for expired in &self.pruning.expired {
+            match expired {
+                Expired::Full(_) => deleted.full_backups += 1,
+                Expired::Segment(segment) => {
+                    deleted.log_until = deleted.log_until.max(Some(segment.last.revision))
+                }
+                Expired::Origin(_) | Expired::Drill(_) | Expired::Member(_) | Expired::Expiry(_) => {}
+            }
+        }
+        Ok(deleted)
+    }
 }
 
 /// The manifests that pruning needs. Only tiers depend on them.

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use etcd_charm_ports::host::disk::NoSpace;
 use etcd_charm_ports::host::files;
 use etcd_charm_rules::world::backups::Settings;
 use futures_util::stream::FuturesUnordered;
@@ -16,7 +15,7 @@ use futures_util::{TryFutureExt as _, TryStreamExt as _};
 use object_store::{MultipartUpload, ObjectStoreExt as _};
 
 use super::tail::Stamp;
-use super::{Missing, PAGE, PART, Store, StoreFull, directory, entries, is_refusal};
+use super::{Missing, PAGE, PART, Store, directory, entries, is_refusal};
 use crate::room;
 
 /// With one part at a time, this process and the store would wait for each other's checksums.
@@ -90,10 +89,7 @@ impl Writer<'_> {
         self.check_folder().await?;
         let quota_bytes = self.settings.quota_bytes;
         let check = move |directory: PathBuf, _| room::check_for_good(&directory, bytes, quota_bytes);
-        match self.in_directory(check).await {
-            Err(error) if error.is::<NoSpace>() => Err(StoreFull(error).into()),
-            checked => checked.map(drop),
-        }
+        self.in_directory(check).await.map(drop)
     }
 
     pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<()> {

@@ -51,7 +51,7 @@ impl Turn<'_> {
         Some(round)
     }
 
-    /// Like `prune::cuts_early` and `prune::without_delay`, which `create-backup` calls before each attempt.
+    /// Like `prune::cuts_early` and `EarlyCut`, which `create-backup` calls before each attempt.
     pub fn cut_early(&mut self, attempt: Attempt) -> Option<Round> {
         let member = self.member().filter(|_| self.reaches_store())?;
         let settings = self.settings();
