@@ -293,7 +293,7 @@ fn with_next_step(error: Error) -> Error {
         return error;
     }
     anyhow!(
-        "{error:#}; to start from an earlier full backup, add its backup-id= and keep the other parameters; the \
+        "{error:#}; to start from an earlier full backup, add its backup-id= beside revision= or time=; the \
          list-backups action shows the IDs"
     )
 }

@@ -82,6 +82,9 @@ pub(super) fn taken(w: &World) -> Option<Finding> {
 }
 
 pub(super) fn keys(w: &World, measured: &Measured) -> Option<Finding> {
+    if let Some(error) = settings(w)?.key_file.as_ref().and_then(|file| file.error.as_ref()) {
+        return Some(Finding::new(format!("backup_identity: {error}")));
+    }
     if settings(w)?.keys.is_none() {
         // An operator who leaves the option empty keeps the private keys off the units on purpose.
         let is_set = w.options.as_ref().is_ok_and(|options| options.backups.identity.is_some());
