@@ -233,7 +233,8 @@ fn serve(w: &World) -> Option<Next> {
 
 /// Another unit's action is defragmenting this unit's member. That is no fault, but it postpones every change.
 fn during_own_defragmentation(w: &World) -> Next {
-    if w.host.server.restart_due.is_some() || matches!(change(w), Some(Next::Do(_))) {
+    let is_file_outdated = service::own_file(w).is_some_and(|wanted| w.host.config_text() != Some(&wanted));
+    if is_file_outdated || w.host.server.restart_due.is_some() || matches!(change(w), Some(Next::Do(_))) {
         let what = "Waiting until this member has been defragmented";
         let reason = StepReason::Pending { what: what.to_owned(), summary: Short::new(what) };
         return Next::Wait(Waiting::Members(reason.into()));
