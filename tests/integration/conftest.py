@@ -15,7 +15,7 @@ def juju(request):
     config = {
         # A hook that fails must fail the test, not pass at its second try.
         "automatically-retry-hooks": False,
-        # The default is the shortest that Juju allows. Under Juju 4.0 no other hook tells units that a peer was removed.
+        # 1m is the shortest that Juju allows. Under Juju 4.0 no other hook tells units that a peer was removed.
         "update-status-hook-interval": getattr(request.module, "UPDATE_STATUS_INTERVAL", "1m"),
     }
     juju.add_model(model, config=config)
