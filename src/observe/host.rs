@@ -50,6 +50,8 @@ pub(super) async fn look() -> Result<Host> {
     let inherited = inherited::look(owner.as_ref().map(|owner| owner.unit.as_str()), trusted);
     let member = member(&place)?;
     let pause = StateFile::Paused.text()?;
+    let change = private(StateFile::ConfigChange)?;
+    let is_change_damaged = change.is_none() && StateFile::ConfigChange.text()?.is_some();
     let mut host = Host {
         software: Software {
             snap,
@@ -72,7 +74,8 @@ pub(super) async fn look() -> Result<Host> {
             service,
             lifetime: Lifetime { reading_s: service::time_to_read(&place).as_secs(), ..lifetime },
             drop_in: text(host::etcd_service().dropin_path(RESTART_RULES))?,
-            change: private(StateFile::ConfigChange)?,
+            change,
+            is_change_damaged,
             taken_ports: taken_ports(config.is_some())?,
             config,
             restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),
@@ -178,8 +181,8 @@ fn releases() -> Result<Releases> {
     })
 }
 
-/// One of the charm's private files. One that cannot be parsed counts as missing: whatever these files
-/// contain can be created again.
+/// One of the charm's private files. One that cannot be parsed counts as missing, because these files can be created
+/// again. The exception is the configuration to roll back to, whose loss the caller reports.
 fn private<T: DeserializeOwned>(file: StateFile) -> Result<Option<T>> {
     let Some(text) = file.text()? else { return Ok(None) };
     let parsed = serde_json::from_str(&text).map_err(|error| json::why(&error));

@@ -46,6 +46,18 @@ fn a_setting_that_etcd_rejects_restarts_one_member_and_leaves_all_serving() {
     model.settle(3);
     assert!(files().iter().all(|file| file.contains("auth-token: jwt")));
     assert_eq!(model.etcdctl(first, "get --prefix etcd-charm/refused"), "");
+
+    let record = "/var/lib/etcd-charm/config-change.json";
+    model.shell(first, &format!("echo '{{\"earlier\": ' >{record}"));
+    model.check_all().wait_all_idle();
+    let shown = model.shown(first);
+    assert!(
+        shown.contains(&format!("its record is damaged: check the disk, then delete {record}")),
+        "{shown}"
+    );
+    model.shell(first, &format!("rm {record}"));
+    model.check_all().wait_all_idle();
+    assert_eq!(model.shown(first), "active Healthy with 3 known peers");
     writer.stop(RESTART_MS);
     model.assert_no_hook_failed();
 }

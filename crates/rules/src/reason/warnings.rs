@@ -177,6 +177,13 @@ reasons! {
             a new member. The warning is shown for a day.",
         remedy: "Check the disk. See [a member with damaged \
             data](../how-to/replace-a-lost-machine.md#a-member-whose-data-is-damaged).";
+    RollbackRecordDamaged
+        Active: "etcd's last configuration change cannot be rolled back, because its record is damaged: check \
+            the disk, then delete /var/lib/etcd-charm/config-change.json",
+        short: "the record for rolling back the configuration is damaged",
+        meaning: "The file held the last working configuration. etcd is serving, so it does not need that \
+            configuration now. The next change of the configuration writes a new record.",
+        remedy: "Check the disk, and delete the file.";
     WasFull { at: String = "2027-01-03 04:05 UTC" }
         Active: "database was full at {at}: see juju debug-log for the cause",
         flags: EndsByHook,

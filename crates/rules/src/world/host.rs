@@ -90,6 +90,8 @@ pub struct Server {
     pub restart_due: Option<RestartDue>,
     /// A change of that file that the server has not accepted yet.
     pub change: Option<ConfigChange>,
+    /// The record of such a change exists but cannot be parsed, so there is no configuration to roll back to.
+    pub is_change_damaged: bool,
     /// The usual ports for metrics that other programs had when etcd was set up here.
     pub taken_ports: BTreeSet<u16>,
     /// What a failing server has found damaged in its data.

@@ -49,6 +49,7 @@ const CHECKS: &[Check] = &[
     Check::Full(certificates::related_authority::note),
     Check::Full(expiring_client),
     Check::Full(healing::note),
+    Check::Machine(damaged_rollback_record),
     Check::Full(no_space::note),
     // Something does not work as configured.
     Check::Full(client_certificates::refused),
@@ -103,6 +104,10 @@ fn in_maintenance(w: &World) -> Option<Warning> {
 
 fn unread_relations(w: &World) -> Vec<Warning> {
     w.unread.iter().map(|unread| Warning::RelationUnread { unread: unread.clone() }).collect()
+}
+
+fn damaged_rollback_record(host: &Host) -> Option<Warning> {
+    host.server.is_change_damaged.then_some(Warning::RollbackRecordDamaged)
 }
 
 fn plain_http(w: &World) -> Option<Warning> {

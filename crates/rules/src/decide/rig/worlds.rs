@@ -152,6 +152,7 @@ fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
             is_paused: false,
             damage: None,
             is_removed: false,
+            is_change_damaged: false,
             holds_restart_lock: false,
         },
         tls: Tls {

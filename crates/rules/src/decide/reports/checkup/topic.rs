@@ -46,7 +46,7 @@ impl Topic {
             Crashing { .. } | OtherStarters { .. } | RelationUnread { .. } => Topic::OtherProblems,
             Expiring { .. } | RequestOpen { .. } | CaRenewed { .. } | CaChanges { .. } => Topic::Certificates,
             ClientExpiring { .. } | ClientCertificate { .. } => Topic::ClientCertificates,
-            Healed { .. } => Topic::Disk,
+            Healed { .. } | RollbackRecordDamaged => Topic::Disk,
             Filling { .. } | Fragmented { .. } | WasFull { .. } | NotDefragmented { .. } => Topic::Room,
             DiskFilling { .. } | WalFillsDisk { .. } | NotGrown { .. } => Topic::Room,
             KeptCopies { .. } | DataStays { .. } => Topic::Room,

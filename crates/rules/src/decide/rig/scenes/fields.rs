@@ -47,7 +47,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         }),
         texts!(&w.host.server => Server {
             service, lifetime, drop_in, config, restart_due, change, taken_ports, damage, is_removed, is_paused,
-            upgraded_machine, holds_restart_lock,
+            upgraded_machine, holds_restart_lock, is_change_damaged,
         }),
         texts!(&w.host.tls => Tls {
             credentials, certificates, port_trust, request, draft, trusted, shell_profile,

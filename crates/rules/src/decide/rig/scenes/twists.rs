@@ -232,7 +232,7 @@ pub(super) const TOLD: [Twist; 45] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 62] = [
+pub(super) const FOUND: [Twist; 63] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
     twist("Ubuntu is being upgraded", |w| {
         w.host.server.is_paused = true;
@@ -249,6 +249,10 @@ pub(super) const FOUND: [Twist; 62] = [
     twist("a configuration was rejected", |w| {
         let inputs = crate::decide::server::blame::inputs(w).unwrap_or_default();
         change_config(w, Outcome::Rejected { inputs, refusal: Refusal::new("debug", "it ended") });
+    }),
+    twist("the record of a configuration change is damaged", |w| {
+        w.host.server.change = None;
+        w.host.server.is_change_damaged = true;
     }),
     twist("this unit holds the restart lock", |w| w.host.server.holds_restart_lock = true),
     twist("another unit holds the restart lock", |w| {
