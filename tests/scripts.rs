@@ -141,3 +141,17 @@ fn a_repeated_scenario_replaces_only_its_own_result() {
     assert!(machine.run(&copy_pages).is_success);
     assert_eq!(record("a::one\t5\t0\n", ""), original, "the pages show another run");
 }
+
+#[test]
+fn a_scenario_that_is_killed_counts_as_failed() {
+    let machine = Machine::with(&[]);
+    let copy = machine.0.path().display();
+    assert!(machine.run(&format!("cp -r scripts {copy}")).is_success);
+    let rows = "a::ends\tSTARTED\na::hangs\tSTARTED\na::hangs\t7\t0\na::hangs\tSTARTED\na::ends\t100\t0\n";
+    let runner = format!("#!/bin/sh\nprintf '{rows}' >>\"$TEST_RESULTS\"\nexit 100\n");
+    fs::write(machine.0.path().join("scripts/test"), runner).unwrap();
+
+    let ended = machine.run(&format!("{copy}/scripts/scenarios scenario faults"));
+    assert!(!ended.is_success);
+    assert!(ended.said.contains("0 of 107 in 2 scenarios; 1 more FAILED"), "{}", ended.said);
+}

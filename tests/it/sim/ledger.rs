@@ -14,6 +14,8 @@ const LOOKS: [&str; 7] = ["status", "debug-log", "show-unit", "ssh", "scp", "exe
 /// What one model collects for its row.
 #[derive(Debug, Default)]
 pub struct Ledger {
+    /// The name of the test.
+    scenario: String,
     /// How often a unit needed manual help (`resolved`).
     hands: AtomicU32,
     times: Mutex<Times>,
@@ -30,6 +32,15 @@ struct Times {
 }
 
 impl Ledger {
+    /// Records that a model exists. A test that is killed at its timeout writes no result, so `scripts/scenarios`
+    /// counts a model that was started and has no result as failed.
+    pub fn start() -> Ledger {
+        let scenario = std::thread::current().name().unwrap_or_default().to_owned();
+        let ledger = Ledger { scenario, ..Ledger::default() };
+        ledger.append(|| "STARTED".to_owned());
+        ledger
+    }
+
     fn times(&self) -> std::sync::MutexGuard<'_, Times> {
         self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -73,16 +84,19 @@ impl Ledger {
         self.note_writes(Writes { acknowledged, lost: 0, gap_ms: None });
     }
 
-    /// Adds a row to the table of a long run, if there is one. The row of a failed test says so.
+    /// Records the model's result. The row of a failed test says so.
     pub fn write_row(&self, failed_hooks: impl FnOnce() -> FailedHooks) {
-        let Some(path) = std::env::var_os("TEST_RESULTS") else { return };
-        let name = std::thread::current().name().unwrap_or_default().to_owned();
-        let row = if std::thread::panicking() {
-            format!("{name}\tFAILED")
+        if std::thread::panicking() {
+            self.append(|| "FAILED".to_owned());
         } else {
-            [name].into_iter().chain(self.cells(&failed_hooks())).collect::<Vec<_>>().join("\t")
-        };
-        add_to_table(path.as_ref(), &format!("{row}\n"));
+            self.append(|| self.cells(&failed_hooks()).join("\t"));
+        }
+    }
+
+    /// Adds a row to the table of a long run, if there is one.
+    fn append(&self, cells: impl FnOnce() -> String) {
+        let Some(path) = std::env::var_os("TEST_RESULTS") else { return };
+        add_to_table(path.as_ref(), &format!("{}\t{}\n", self.scenario, cells()));
     }
 
     fn cells(&self, failed: &FailedHooks) -> [String; 7] {
