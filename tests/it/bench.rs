@@ -19,7 +19,7 @@ mod snapshots;
 
 use crate::sim::{add_to_table, given};
 
-const COLUMNS: [&str; 4] = ["what", "the charm", "compared to", "ratio"];
+const COLUMNS: [&str; 5] = ["what", "the charm", "compared to", "ratio", "peak memory"];
 /// The tables to which several tests add rows.
 const BACKUPS: &str = "backups";
 #[cfg(target_arch = "x86_64")]
@@ -50,12 +50,26 @@ fn row(what: &str, unit: &str, pairs: &[(f64, f64)]) -> Vec<String> {
         format!("{:.1} {unit}", median(pairs.iter().map(|pair| pair.0))),
         format!("{:.1} {unit}", median(pairs.iter().map(|pair| pair.1))),
         format!("{ratio:.3}"),
+        String::new(),
     ]
 }
 
 /// The row for a figure that is compared with nothing.
 fn alone(what: &str, figure: f64, unit: &str) -> Vec<String> {
-    vec![what.to_owned(), format!("{figure:.0} {unit}"), String::new(), String::new()]
+    vec![what.to_owned(), format!("{figure:.0} {unit}"), String::new(), String::new(), String::new()]
+}
+
+/// The row for an operation of which only the memory is measured.
+fn memory_only(what: &str, mib: f64) -> Vec<String> {
+    let mut row = vec![String::new(); COLUMNS.len()];
+    row[0] = what.to_owned();
+    with_memory(row, mib)
+}
+
+/// Fills in the last column of a row.
+fn with_memory(mut row: Vec<String>, mib: f64) -> Vec<String> {
+    row[COLUMNS.len() - 1] = format!("{mib:.0} MiB");
+    row
 }
 
 fn median(figures: impl IntoIterator<Item = f64>) -> f64 {

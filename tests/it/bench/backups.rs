@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::snapshots::RECORDS;
-use super::{BACKUPS, COLUMNS, alone, figure, row, tell};
+use super::{BACKUPS, COLUMNS, figure, row, tell, with_memory};
 use crate::PRESENT;
 use crate::backups::cluster;
 use crate::sim::{Bucket, Model, S3};
@@ -70,10 +70,9 @@ pub fn seconds<T>(work: impl FnOnce() -> T) -> f64 {
     begun.elapsed().as_secs_f64()
 }
 
-pub fn memory(model: &Model, what: &str) -> Vec<String> {
+pub fn service_peak_mib(model: &Model) -> f64 {
     let line = "awk '/VmHWM/ { print $2 }' /proc/$(systemctl show -p MainPID --value etcd-backup)/status";
-    let mib = model.shell(UNIT, line).trim().parse::<f64>().unwrap() / 1024.0;
-    alone(&format!("the service's peak memory, {what}"), mib, "MiB")
+    model.shell(UNIT, line).trim().parse::<f64>().unwrap() / 1024.0
 }
 
 /// Adds the two figures of a row to the results, as `NAME` and `NAME, beside`.
@@ -98,9 +97,9 @@ pub fn restore(model: &Model, parameters: &[&str]) -> f64 {
     seconds(|| (model.run_action(UNIT, &words), model.etcdctl(UNIT, "put first write")))
 }
 
-fn full_backups(mib: u64) -> [Vec<String>; 3] {
+fn full_backups(mib: u64) -> [Vec<String>; 2] {
     let model = with_store(mib);
-    let memory = memory(&model, &format!("{mib} MiB"));
+    let peak_mib = service_peak_mib(&model);
     let by_hand = |lines| seconds(|| model.shell(UNIT, &format!("{BY_HAND}{lines}")));
     let action = |words: &[&str]| seconds(|| model.run_action(UNIT, words));
     // The first run also pays for memory that a virtual machine has not used before.
@@ -111,8 +110,7 @@ fn full_backups(mib: u64) -> [Vec<String>; 3] {
     clear(&model);
     let restores = [(charm, by_hand(RESTORE))];
     [
-        row(&format!("full backup, {mib} MiB"), "s", &backups),
+        with_memory(row(&format!("full backup, {mib} MiB"), "s", &backups), peak_mib),
         row(&format!("restore by id, {mib} MiB"), "s", &restores),
-        memory,
     ]
 }

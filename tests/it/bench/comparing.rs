@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::footprint::peaks;
-use super::{BACKUPS, COLUMNS, alone, median, row, tell};
+use super::{BACKUPS, COLUMNS, median, row, tell, with_memory};
 use crate::PRESENT;
 use crate::backups::cluster;
 use crate::sim::Model;
@@ -41,9 +41,6 @@ fn the_comparison_of_members_is_timed_beside_etcdctl() {
         by_hand.push(begun.elapsed().as_secs_f64());
     }
     let [action, by_hand] = [action, by_hand].map(median);
-    let rows = [
-        row(&format!("`checkup`, 3 × {MIB} MiB"), "s", &[(action, by_hand)]),
-        alone("memory of `checkup`", peaks(&model)["action checkup"], "MiB"),
-    ];
-    tell(BACKUPS, &COLUMNS, &rows);
+    let timed = row(&format!("`checkup`, 3 × {MIB} MiB"), "s", &[(action, by_hand)]);
+    tell(BACKUPS, &COLUMNS, &[with_memory(timed, peaks(&model)["action checkup"])]);
 }

@@ -3,9 +3,9 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::backups::{UNIT, memory, seconds};
+use super::backups::{UNIT, seconds, service_peak_mib};
 use super::log::{move_store_away, stored, with_directory};
-use super::{COLUMNS, RECORDING, alone, median, row, tell};
+use super::{COLUMNS, RECORDING, alone, median, memory_only, row, tell};
 use crate::backups::put;
 use crate::sim::{Bucket, Model, S3, wait_until};
 
@@ -32,7 +32,7 @@ fn an_old_directory_is_compared_with_a_new_one() {
     start_with_more_days(53);
     let rows = [
         row("the service's processor time a second, old directory", "ms", &[(old, new)]),
-        memory(&model, "directory of 60 days"),
+        memory_only("the service, with a directory of 60 days", service_peak_mib(&model)),
     ];
     tell(RECORDING, &COLUMNS, &rows);
 }

@@ -30,8 +30,19 @@ const IDLE_TIME: Duration = Duration::from_secs(45);
 /// The client continues for this long after an operation, whose writes may still be on their way to the disk.
 const TRAILING_TIME: Duration = Duration::from_secs(3);
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(900);
-/// The results of a defragmentation vary widely, so the README gives their range over this many runs.
+/// The results of a defragmentation vary widely, so the figures give their range over this many runs.
 const DEFRAGMENTATION_RUNS: usize = 3;
+
+/// Restarts a member without the startup check, which etcd leaves off by default, and waits until it is healthy.
+const RESTART_WITH_DEFAULTS: &str =
+    "set -e; . /etc/profile.d/etcd.sh; config=/var/snap/etcd/common/etcd.conf.yml
+    cp -p $config /run/etcd.conf.yml
+    sed -i s/InitialCorruptCheck=true/InitialCorruptCheck=false/ $config
+    grep -q InitialCorruptCheck=false $config
+    systemctl restart snap.etcd.etcd
+    deadline=$(($(date +%s) + 600))
+    until etcdctl endpoint health 2>/dev/null; do [ $(date +%s) -lt $deadline ]; sleep 1; done
+    cp -p /run/etcd.conf.yml $config";
 
 /// The headings of the client's figures, with their keys in its summary.
 const FIGURES: [(&str, &str); 6] = [
@@ -45,15 +56,15 @@ const FIGURES: [(&str, &str); 6] = [
 
 #[test]
 fn a_client_is_timed_during_each_kind_of_maintenance() {
-    let mut rows = Vec::new();
+    let mut table = Table::default();
     let mut runs = Vec::new();
     // A member is defragmented only once in a window, so each run needs a new cluster.
-    for run in 1..DEFRAGMENTATION_RUNS {
-        runs.push(Bench::filled(&deploy(), &mut rows).compare_defragmentations(run));
+    for _ in 1..DEFRAGMENTATION_RUNS {
+        runs.push(Bench::filled(&deploy(), &mut table).compare_defragmentations());
     }
     let model = &deploy();
-    let mut bench = Bench::filled(model, &mut rows);
-    runs.push(bench.compare_defragmentations(DEFRAGMENTATION_RUNS));
+    let mut bench = Bench::filled(model, &mut table);
+    runs.push(bench.compare_defragmentations());
     figure("defragmentation", &headline(&Vec::from_iter(runs.iter().map(|run| &run.scheduled))));
     figure("defragmentation, beside", &headline(&Vec::from_iter(runs.iter().map(|run| &run.baseline))));
     figure("speed of the limited disk", &disk_speed(model));
@@ -79,12 +90,47 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     bench.measure("scheduled full backup, with the wait for its start", || await_backup_without_scan(model));
     bench.measure("drill", || drop(model.run_action(&unit, &["verify-backup"])));
     bench.measure("rolling restart", || await_healthy(model.configure("snapshot_count=10001"), 3));
+    let unit = leader();
+    bench.measure("baseline: rolling restart by hand", || restart_by_hand(model, &unit));
     bench.measure("a fourth unit joins", || await_healthy(model.add_units(1), 4));
 
     let columns =
         [&["operation", "duration (s)"][..], &FIGURES.map(|(heading, _)| heading), &["peak memory (MiB)"]]
             .concat();
-    tell("impact", &columns, &rows);
+    tell("impact", &columns, &table.rows());
+}
+
+/// The figures of each run, by operation, in the order in which the operations first ran.
+#[derive(Default)]
+struct Table {
+    operations: Vec<Operation>,
+}
+
+struct Operation {
+    name: String,
+    /// Each run has one figure for each column.
+    runs: Vec<Vec<u64>>,
+}
+
+impl Table {
+    fn add(&mut self, name: &str, figures: Vec<u64>) {
+        match self.operations.iter_mut().find(|operation| operation.name == name) {
+            Some(operation) => operation.runs.push(figures),
+            None => self.operations.push(Operation { name: name.to_owned(), runs: vec![figures] }),
+        }
+    }
+
+    fn rows(&self) -> Vec<Vec<String>> {
+        let mut rows = Vec::new();
+        for Operation { name, runs } in &self.operations {
+            let mut row = vec![name.clone()];
+            for column in 0..runs[0].len() {
+                row.push(range(runs.iter().map(|run| run[column]), |figure| figure.to_string()));
+            }
+            rows.push(row);
+        }
+        rows
+    }
 }
 
 /// The client's summaries of one run.
@@ -96,26 +142,25 @@ struct Defragmentations {
 struct Bench<'a> {
     model: &'a Model,
     endpoints: String,
-    rows: &'a mut Vec<Vec<String>>,
+    table: &'a mut Table,
 }
 
 impl<'a> Bench<'a> {
-    fn filled(model: &'a Model, rows: &'a mut Vec<Vec<String>>) -> Bench<'a> {
-        let bench = Bench { model, endpoints: endpoints(model), rows };
+    fn filled(model: &'a Model, table: &'a mut Table) -> Bench<'a> {
+        let bench = Bench { model, endpoints: endpoints(model), table };
         model
             .shell(CLIENT_UNIT, &bench.client_command("fill", &format!("/live/ {LIVE_MIB} {KEYS_PER_PAGE}")));
         bench.add_unused_space();
         bench
     }
 
-    fn compare_defragmentations(&mut self, run: usize) -> Defragmentations {
+    fn compare_defragmentations(&mut self) -> Defragmentations {
         let model = self.model;
-        self.measure(&format!("idle, run {run}"), || std::thread::sleep(IDLE_TIME));
-        let scheduled =
-            self.measure(&format!("`defrag_window`, run {run}"), || defragment_on_schedule(model));
+        self.measure("idle", || std::thread::sleep(IDLE_TIME));
+        let scheduled = self.measure("`defrag_window`", || defragment_on_schedule(model));
         assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
         model.reset("defrag_window").wait_idle("etcd");
-        let baseline = self.measure(&format!("baseline: `etcdctl defrag --cluster`, run {run}"), || {
+        let baseline = self.measure("baseline: `etcdctl defrag --cluster`", || {
             model.etcdctl(CLIENT_UNIT, "--command-timeout=5m defrag --cluster");
         });
         Defragmentations { scheduled, baseline }
@@ -141,7 +186,7 @@ impl<'a> Bench<'a> {
         self.measure_as_is(name, operation)
     }
 
-    /// Adds a row to the table, and returns the client's summary.
+    /// Adds a run to the table, and returns the client's summary.
     fn measure_as_is(&mut self, name: &str, operation: impl FnOnce()) -> Value {
         let (duration, peak_mib, output) = with_limited_disks(self.model, || {
             let client = self.start_client();
@@ -154,10 +199,10 @@ impl<'a> Bench<'a> {
             self.model.shell(CLIENT_UNIT, "grep -v '^{' /run/load.log | uniq --check-chars=30 | head -n 60");
         let summary: Value = serde_json::from_slice(&output.stdout).expect(&log);
         eprintln!("{name}: {duration:.0} s, {summary}\n{log}");
-        let mut row = vec![name.to_owned(), format!("{duration:.0}")];
-        row.extend(FIGURES.map(|(_, key)| summary[key].to_string()));
-        row.push(peak_mib.to_string());
-        self.rows.push(row);
+        let mut figures = vec![duration.round() as u64];
+        figures.extend(FIGURES.map(|(_, key)| summary[key].as_u64().unwrap()));
+        figures.push(peak_mib);
+        self.table.add(name, figures);
         summary
     }
 
@@ -245,6 +290,19 @@ fn defragment_on_schedule(model: &Model) {
     });
 }
 
+/// Restarts the followers, hands the raft leadership to one of them, and restarts the former leader.
+fn restart_by_hand(model: &Model, leader: &str) {
+    let followers = Vec::from_iter(model.units("etcd").into_iter().filter(|unit| unit != leader));
+    for follower in &followers {
+        model.shell(follower, RESTART_WITH_DEFAULTS);
+    }
+    let status: Value =
+        serde_json::from_str(&model.etcdctl(&followers[0], "endpoint status -w json")).unwrap();
+    let successor = status[0]["Status"]["header"]["member_id"].as_u64().unwrap();
+    model.etcdctl(leader, &format!("move-leader {successor:x}"));
+    model.shell(leader, RESTART_WITH_DEFAULTS);
+}
+
 /// A unit whose hook has stopped waiting for a slow member continues at its next `update-status`.
 fn await_healthy(model: &Model, members: usize) {
     let healthy = format!("active Healthy with {members} known peers");
@@ -265,13 +323,14 @@ fn evict_database(model: &Model, unit: &str) {
 }
 
 fn headline(summaries: &[&Value]) -> String {
-    let range = |key: &str, show: fn(u64) -> String| {
-        let values = summaries.iter().map(|summary| summary[key].as_u64().unwrap());
-        let lowest = show(values.clone().min().unwrap());
-        let highest = show(values.max().unwrap());
-        if lowest == highest { lowest } else { format!("{lowest} to {highest}") }
-    };
-    let failed = range("failed", |count| count.to_string());
-    let longest_s = range("max_ms", |ms| format!("{:.1}", ms as f64 / 1000.0));
+    let figures = |key: &'static str| summaries.iter().map(move |summary| summary[key].as_u64().unwrap());
+    let failed = range(figures("failed"), |count| count.to_string());
+    let longest_s = range(figures("max_ms"), |ms| format!("{:.1}", ms as f64 / 1000.0));
     format!("{failed} requests failed, longest wait {longest_s} s")
+}
+
+fn range(figures: impl Iterator<Item = u64> + Clone, show: fn(u64) -> String) -> String {
+    let lowest = show(figures.clone().min().unwrap());
+    let highest = show(figures.max().unwrap());
+    if lowest == highest { lowest } else { format!("{lowest} to {highest}") }
 }

@@ -1,8 +1,8 @@
 //! Compares the log, and what is rebuilt from it, with the least that the same work takes.
 
-use super::backups::{BY_HAND, MEMBER, UNIT, headline, memory, restore, seconds, with_store};
+use super::backups::{BY_HAND, MEMBER, UNIT, headline, restore, seconds, service_peak_mib, with_store};
 use super::footprint::peaks;
-use super::{COLUMNS, READING, RECORDING, alone, median, row, tell};
+use super::{COLUMNS, READING, RECORDING, alone, median, memory_only, row, tell, with_memory};
 use crate::backups::{cluster, put};
 use crate::sim::{Bucket, Kind, Model, S3, given, run_script, wait_until};
 use crate::{NEWEST_ETCD, PRESENT};
@@ -46,12 +46,12 @@ fn a_restore_from_a_short_log_is_timed_beside_writing_it() {
 
 #[test]
 fn backupctl_is_timed_beside_unpacking_the_same_objects() {
-    tell(READING, &COLUMNS, &to_a_file());
+    tell(READING, &COLUMNS, &[to_a_file()]);
 }
 
 #[test]
 fn a_week_of_changes_is_listed_beside_unpacking_it() {
-    tell(READING, &COLUMNS, &a_week_of_changes());
+    tell(READING, &COLUMNS, &[a_week_of_changes()]);
 }
 
 #[test]
@@ -86,13 +86,11 @@ fn the_memory_of_listing_changes_is_measured_on_a_large_database() {
     let found = model.run_action(UNIT, &["list-changes"]);
     assert_has_earlier_values(&found);
     assert!(found["output"].to_string().contains("/app/settings: replicas"), "{found}");
-    let memory =
-        alone("memory of `list-changes`, large database", peaks(&model)["action list-changes"], "MiB");
-    tell(READING, &COLUMNS, &[memory]);
-    tell(READING, &COLUMNS, &get_beside_restore(&model));
+    let listing = memory_only("`list-changes`, large database", peaks(&model)["action list-changes"]);
+    tell(READING, &COLUMNS, &[listing, get_beside_restore(&model)]);
 }
 
-fn get_beside_restore(model: &Model) -> [Vec<String>; 2] {
+fn get_beside_restore(model: &Model) -> Vec<String> {
     model.shell(UNIT, "systemctl stop etcd-backup");
     let measured = format!("TMPDIR=/root python3 -c '{PEAK_KIB}' etcd-backupctl");
     let get = format!("{measured} get /srv/backups --key /app/settings 2>/dev/null");
@@ -105,10 +103,7 @@ fn get_beside_restore(model: &Model) -> [Vec<String>; 2] {
         model.shell(UNIT, "rm /root/s.db");
     }
     let peak_kib: f64 = printed.strip_prefix(r#"{"replicas": 2}"#).unwrap().trim().parse().unwrap();
-    [
-        row("`etcd-backupctl get`, compared to `restore`", "s", &pairs),
-        alone("memory of `etcd-backupctl get`", peak_kib / 1024.0, "MiB"),
-    ]
+    with_memory(row("`etcd-backupctl get`, compared to `restore`", "s", &pairs), peak_kib / 1024.0)
 }
 
 /// Without them `list-changes` would have left out a part of its work.
@@ -118,7 +113,7 @@ fn assert_has_earlier_values(found: &serde_json::Value) {
 
 #[test]
 fn the_delay_of_the_log_is_measured() {
-    tell(RECORDING, &COLUMNS, &the_log());
+    tell(RECORDING, &COLUMNS, &[the_log()]);
 }
 
 #[test]
@@ -204,14 +199,13 @@ fn a_long_log() -> Vec<Vec<String>> {
     vec![
         row("restore of a million revisions", "s", &[(whole, bare)]),
         row("the same from a store 30 ms away, compared to a near one", "s", &[(far, whole)]),
-        alone("memory of a rebuild with a million keys", most["action restore"], "MiB"),
-        alone("`list-changes` over that log and a million more keys", finding, "s"),
-        alone("memory of `list-changes`", most["action list-changes"], "MiB"),
-        alone("memory of `restore-keys`", most["action restore-keys"], "MiB"),
+        memory_only("rebuilding that log and a million more keys", most["action restore"]),
+        with_memory(alone("`list-changes` over the same", finding, "s"), most["action list-changes"]),
+        memory_only("`restore-keys` over the same", most["action restore-keys"]),
     ]
 }
 
-fn a_week_of_changes() -> Vec<Vec<String>> {
+fn a_week_of_changes() -> Vec<String> {
     let model = with_directory();
     model.shell(UNIT, "systemctl stop etcd-backup");
     model.run(&["scp", WEEK, &format!("{UNIT}:/root/week.py")]);
@@ -224,22 +218,17 @@ fn a_week_of_changes() -> Vec<Vec<String>> {
     let unpack =
         "cp -r /srv/backups/week/*/log /root/log && zstd -qdcr /root/log >/dev/null && rm -r /root/log";
     let by_hand = seconds(|| model.shell(UNIT, unpack));
-    vec![
-        row("`list-changes` over a week", "s", &[(week, by_hand)]),
-        alone("memory of `list-changes` over a week", peaks(&model)["action list-changes"], "MiB"),
-    ]
+    let timed = row("`list-changes` over a week", "s", &[(week, by_hand)]);
+    with_memory(timed, peaks(&model)["action list-changes"])
 }
 
-fn the_log() -> [Vec<String>; 2] {
+fn the_log() -> Vec<String> {
     let model = with_directory();
     copy_load(&model, UNIT);
     let write = || load(&model, "fast", "1 1");
     stored(&model, &load(&model, "fast", "20000 16"));
     let delay = median((0..3).map(|_| write()).map(|it| seconds(|| stored(&model, &it))));
-    [
-        alone("from a write until the store lists it", delay, "s"),
-        memory(&model, "after a burst of 20,000 writes"),
-    ]
+    with_memory(alone("from a write until the store lists it", delay, "s"), service_peak_mib(&model))
 }
 
 fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
@@ -282,18 +271,14 @@ fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
     model.shell(UNIT, "systemctl start etcd-backup");
     assert!(!stored(&last).contains("hole"));
     let version = kind.channel.trim_end_matches("/stable");
+    let delay = format!("from a large deletion until the store lists it, etcd {version}");
     vec![
-        alone(
-            &format!("from a large deletion until the store lists it, etcd {version}"),
-            median(delays),
-            "s",
-        ),
+        with_memory(alone(&delay, median(delays), "s"), service_peak_mib(&model)),
         row(&format!("the server's processor time, etcd {version}"), "s", &costs),
-        memory(&model, &format!("recording it after a restart, etcd {version}")),
     ]
 }
 
-fn to_a_file() -> Vec<Vec<String>> {
+fn to_a_file() -> Vec<String> {
     let model = with_directory();
     let recipient = model.shell(UNIT, "age-keygen -o /root/key 2>/dev/null; age-keygen -y /root/key");
     model.configure(&format!("backup_recipients={}", recipient.trim())).await_backups(UNIT, "encrypted");
@@ -315,8 +300,6 @@ fn to_a_file() -> Vec<Vec<String>> {
         let restoring = seconds(|| peak_kib = model.shell(UNIT, &tool));
         pairs.push((restoring, seconds(|| model.shell(UNIT, &by_hand))));
     }
-    vec![
-        row("`etcd-backupctl restore` of a million revisions", "s", &pairs),
-        alone("memory of `etcd-backupctl`", peak_kib.trim().parse::<f64>().unwrap() / 1024.0, "MiB"),
-    ]
+    let timed = row("`etcd-backupctl restore` of a million revisions", "s", &pairs);
+    with_memory(timed, peak_kib.trim().parse::<f64>().unwrap() / 1024.0)
 }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::footprint::peaks;
-use super::{BACKUPS, COLUMNS, alone, row, tell};
+use super::{BACKUPS, COLUMNS, row, tell, with_memory};
 use crate::PRESENT;
 use crate::sim::Model;
 use crate::snapshots::fill;
@@ -30,12 +30,9 @@ fn snapshots_are_timed_beside_etcdctl_and_gzip() {
         fill(&model, there..size, RECORDS);
         there = size;
         let pairs: Vec<(f64, f64)> = (0..times).map(|_| pair(&model)).collect();
-        [
-            row(&format!("`snapshot`, {size} MiB"), "s", &pairs),
-            alone(&format!("memory of `snapshot`, {size} MiB"), peaks(&model)["action snapshot"], "MiB"),
-        ]
+        with_memory(row(&format!("`snapshot`, {size} MiB"), "s", &pairs), peaks(&model)["action snapshot"])
     });
-    tell(BACKUPS, &COLUMNS, rows.as_flattened());
+    tell(BACKUPS, &COLUMNS, &rows);
 }
 
 fn pair(model: &Model) -> (f64, f64) {
