@@ -1,6 +1,6 @@
 //! Why a unit has its status. Rules choose a [`Reason`]; its text is only for operators, and no code reads it.
 //!
-//! Each file has the reasons of one topic, with their text, meaning and remedy. `docs/reference/status.md` is
+//! Each file has the reasons of one topic, with their text and help. `docs/reference/status.md` is
 //! generated from them.
 
 mod access;

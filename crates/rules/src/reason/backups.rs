@@ -15,47 +15,41 @@ reasons! {
     }
         Active: "{report}",
         short_from: summary.clone(),
-        meaning: "The backup service has reported a problem (the most serious one is shown), or a step in \
-            setting up the service has failed.",
-        remedy: "See [when backups fail](backups.md#when-backups-fail). Backups resume automatically once \
-            the problem is fixed.";
+        help: "The backup service has reported a problem (the most serious one is shown), or a step in setting up \
+            the service has failed. See [when backups fail](backups.md#when-backups-fail). Backups resume \
+            automatically once the problem is fixed.";
     Silent
         Active: "the backup service is failing: see journalctl -u etcd-backup",
-        meaning: "The backup service has stopped reporting its state, so recent writes may not be backed up.",
-        remedy: "Fix the error shown by `journalctl -u etcd-backup`. systemd keeps restarting the service.";
+        help: "The backup service has stopped reporting its state, so recent writes may not be backed up. systemd \
+            keeps restarting the service.";
     NotListed
         Active: "the store has not responded yet: check it and the network",
-        meaning: "The location or the credentials of the backup store have changed, and the store has not \
-            responded to the first listing.",
-        remedy: "Run the `health` action, which shows the error once the request has timed out.";
+        help: "The location or the credentials of the backup store have changed, and the store has not responded to \
+            the first listing. Run the `health` action, which shows the error once the request has timed out.";
     TwoStores { provider: String = "s3-integrator" }
         Active: "there are two stores: reset backup_directory, or remove the relation to {provider}",
         short: "there are two stores",
         next: "keep only backup_directory or the relation",
-        meaning: "Both a directory and a relation are configured as the backup store. If the backup service \
-            is already running, it keeps using its current store. Otherwise no backups are taken.",
-        remedy: "Keep only one of the two backup stores.";
+        help: "If the backup service is already running, it keeps using its current store. Otherwise no backups are \
+            taken.";
     TwoProviders { provider: String = "s3-integrator", other: String = "azure-storage-integrator" }
         Active: "two stores are related: remove the relation to {provider} or to {other}",
         short: "two stores are related",
         next: "remove one of the relations",
-        meaning: "Two related applications each provide a backup store. If the backup service is already \
-            running, it keeps using its current store. Otherwise no backups are taken.",
-        remedy: "Keep only one of the two relations.";
+        help: "If the backup service is already running, it keeps using its current store. Otherwise no backups are \
+            taken.";
     NoBucket { provider: String = "s3-integrator", why: String }
         Active: "{provider}: {why}",
         short: "{provider} provides no usable store" | "the relation provides no usable store",
         next: "check its status",
-        meaning: "The related application has not provided a usable bucket or container. If the backup \
-            service is already running, it keeps using its current store.",
-        remedy: "Check that application's status and configuration.";
+        help: "The related application has not provided a usable bucket or container. If the backup service is \
+            already running, it keeps using its current store. Check that application's status and configuration.";
     NoKey { id: String = "secret:…", why: String, application: String = "etcd" }
         Active: "backup_identity: {why}: juju grant-secret {id} {application}",
         short: "backup_identity cannot be read",
         next: "grant the secret to {application}",
-        meaning: "Backups continue, but restores and restore drills (test restores) may not have the private \
-            key that decrypts the backups.",
-        remedy: "Run the command in the status.";
+        help: "Backups continue, but restores and restore drills (test restores) may not have the private key that \
+            decrypts the backups.";
     LowerRetention {
         effects: String = "the change log will be cut to 1 minute",
         at: String = "2026-03-15 09:30 UTC",
@@ -63,30 +57,26 @@ reasons! {
     }
         Active: "{effects} at {at}; to cancel: {cancel}",
         short: "{effects}" | "old backups will be deleted",
-        meaning: "`backup_keep`, `backup_retention` or `backup_log_window` was lowered. The earlier setting \
-            applies for another day, in case the change was a mistake.",
-        remedy: "If you did not mean the change, run the command in the status. Otherwise wait, or run \
-            `create-backup apply-retention=true` to apply the change now.";
+        help: "`backup_keep`, `backup_retention` or `backup_log_window` was lowered. The earlier setting applies for \
+            another day, in case the change was a mistake. If you did not mean the change, run the command in the \
+            status. Otherwise wait, or run `create-backup apply-retention=true` to apply the change now.";
     NoRecipients { period: String = "until encryption ends at 2026-03-15 09:30 UTC" }
         Active: "backup_recipients is empty, so its last keys stay in use {period}: set it again, or set it to none",
         short: "backup_recipients is empty",
         next: "set it to a key, or to none",
-        meaning: "`backup_recipients` was emptied, perhaps by a command that failed. Backups are still encrypted. \
-            Encryption ends a day after both this option and `backup_identity` are empty.",
-        remedy: "Set the public keys again. To stop encrypting now, set `backup_recipients=none`.";
+        help: "`backup_recipients` was emptied, perhaps by a command that failed. Backups are still encrypted. \
+            Encryption ends a day after both this option and `backup_identity` are empty.";
     StoreRemoved { at: String = "2026-03-14 09:30 UTC" }
         Active: "stopped at {at}, because the store was removed: relate a store, or set backup_directory",
         short: "the store was removed",
         next: "configure one to resume",
-        meaning: "The relation to the backup store was removed, or `backup_directory` was reset, so nothing is \
-            backed up any more. The existing backups stay in the store.",
-        remedy: "Configure a store again. If you meant to stop the backups, the warning ends after a day.";
+        help: "The relation to the backup store was removed, or `backup_directory` was reset, so nothing is backed \
+            up any more. The existing backups stay in the store. Configure a store again. If you meant to stop the \
+            backups, the warning ends after a day.";
     LogWaits { until: String = "2026-03-21" }
         Active: "changes that were not uploaded wait in {WAITING} for a new backup store, until {until}",
         short: "changes that were not uploaded need a store",
         next: "configure one by {until}",
-        meaning: "The backup store was removed while some changes were still waiting to be uploaded. The \
-            charm will delete these changes on the date in the status.",
-        remedy: "To keep the changes, configure a backup store before that date. If you do not need them, \
-            you can delete the directory now.";
+        help: "The charm will delete the changes on that date. To keep the changes, configure a backup store before \
+            that date. If you do not need them, you can delete the directory now.";
 }

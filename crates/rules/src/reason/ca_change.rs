@@ -13,50 +13,48 @@ reasons! {
 
     NewCas
         Waiting: "waiting for the leader to create new CAs",
-        meaning: "Step 1. The `rotate-ca` action has started a rotation.",
-        remedy: "If the status persists, check the leader's status.";
+        help: "Step 1. The `rotate-ca` action has started a rotation. If the status persists, check the leader's \
+            status.";
     Certificate { authority: String = "vault" }
         Waiting: "waiting for a certificate from {authority}",
         short: "waiting for a new certificate",
-        meaning: "Step 1. The member keeps its current certificate until the new server CA has signed one.",
-        remedy: "If the status persists, check the certificate provider, or the leader's status.";
+        help: "Step 1. The member keeps its current certificate until the new server CA has signed one. If the \
+            status persists, check the certificate provider, or the leader's status.";
     Trust { name: String = "etcd/1" }
         Waiting: "waiting until {name} trusts the new CA",
         short: "waiting until all members trust the new CA",
-        meaning: "Step 1. No certificate is used before every member trusts its CA.",
-        remedy: "No action is needed, unless the named unit is down. In that case, start it or remove it.";
+        help: "Step 1. No certificate is used before every member trusts its CA.";
     Clients { until: String = "2026-03-14 09:30:00 UTC", what: &'static str = "the new CA" }
         Waiting: "clients have until {until} to load {what}",
         short: "clients have until {until} to reload" | "clients have until {until}",
-        meaning: "Step 1 or 2. Clients have `ca_change_delay` to load `the new CA` or `their new certificates`, and \
-            may lose their connection afterwards. The change continues at the first `update-status` after that time.",
-        remedy: "Before the earliest time that any unit shows, [give named clients new \
-            credentials](../how-to/certificates.md#after-a-key-was-stolen), and restart clients that read their files \
-            only at startup, such as [Kubernetes API servers](../how-to/kubernetes.md#when-to-restart-api-servers). To \
-            give them more or less time, change `ca_change_delay`.";
+        help: "Step 1 or 2. Clients have `ca_change_delay` to load `the new CA` or `their new certificates`, and may \
+            lose their connection afterwards. The change continues at the first `update-status` after that time. \
+            Before the earliest time that any unit shows, [give named clients new \
+            credentials](../how-to/certificates.md#after-a-key-was-stolen), and restart clients that read their \
+            files only at startup, such as [Kubernetes API \
+            servers](../how-to/kubernetes.md#when-to-restart-api-servers). To give them more or less time, change \
+            `ca_change_delay`.";
     Use { name: String = "etcd/1" }
         Waiting: "waiting until {name} uses the new CA",
         short: "waiting until all members use the new CA",
-        meaning: "Step 2. The named member, or its clients, may still use certificates from the old CA.",
-        remedy: "No action is needed, unless the named unit is down. In that case, start it or remove it.";
+        help: "Step 2. The named member, or its clients, may still use certificates from the old CA.";
     Drop { name: String = "etcd/1" }
         Waiting: "waiting until {name} drops the old CA",
         short: "waiting until all members drop the old CA",
-        meaning: "Step 3. The members restart one at a time, and no longer trust the old CA afterwards.",
-        remedy: "No action is needed, unless the named unit is down. In that case, start it or remove it.";
+        help: "Step 3. The members restart one at a time, and no longer trust the old CA afterwards.";
     ServerKey { provider: String = "easyrsa", application: String = "etcd" }
         Waiting: "waiting for a new server key from {provider}; if it cannot issue one: juju config {application} \
             certificate_authority=internal",
         short: "waiting for {provider}, or set certificate_authority=internal"
             | "waiting for a new server key from {provider}" | "waiting for a new server key",
-        meaning: "On etcd 3.4, a member's server key gives access to its client port, so `rotate-ca` has requested a \
-            renewal. The charm replaces its own CAs meanwhile, and adds this message to the other steps.",
-        remedy: "[Get the provider working](../how-to/certificates.md#renewal), or run the command in the status. \
-            That command changes the server CA, so generate the credentials of named clients again afterwards.";
+        help: "On etcd 3.4, a member's server key gives access to its client port, so `rotate-ca` has requested a \
+            renewal. The charm replaces its own CAs meanwhile, and adds this message to the other steps. [Get the \
+            provider working](../how-to/certificates.md#renewal), or run the command in the status. That command \
+            changes the server CA, so generate the credentials of named clients again afterwards.";
     Leader
         Waiting: "waiting for the leader's next hook",
-        meaning: "The leader has yet to record that the change has begun, or that it has ended.",
-        remedy: "No action is needed. The next `update-status` is enough.";
+        help: "The leader has yet to record that the change has begun, or that it has ended. The next \
+            `update-status` is enough.";
 }
 
 /// The three steps of every change of CAs. `Display` is the number.

@@ -18,97 +18,82 @@ reasons! {
             blkdiscard -z {path}",
         short: "storage {id} ({path}) holds {what} and was not touched"
             | "storage {id} holds other data and was not touched",
-        meaning: "The device is not empty, and its contents do not belong to the charm.",
-        remedy: "See [how the charm handles a storage \
-            device](machines.md#how-the-charm-handles-a-storage-device).";
+        help: "See [how the charm handles a storage device](machines.md#how-the-charm-handles-a-storage-device).";
     StorageUnusable { id: String = "data/0", how: &'static str = "used", why: String }
         Blocked: "storage {id} cannot be {how}: {why}; detach it (juju detach-storage {id}), or {AGAIN}",
         short: "storage {id} cannot be {how}: {why}" | "storage {id} cannot be {how}",
-        meaning: "The storage cannot be found, formatted or mounted. If the status says `cannot be read`, \
-            the storage is mounted but unreadable.",
-        remedy: "Fix the cause. The charm retries in every hook.";
+        help: "The storage cannot be found, formatted or mounted. If the status says `cannot be read`, the storage \
+            is mounted but unreadable.";
     MountPointTaken { id: String = "data/0", source: String = "/dev/sdc" }
         Blocked: "storage {id} cannot be used: {source} is mounted at {STORAGE}: unmount it",
         short: "storage {id} cannot be used: another device is mounted at {STORAGE}",
-        meaning: "Another device is mounted at the storage's mount point.",
-        remedy: "Unmount that device. The charm retries in every hook.";
+        help: "";
     StorageUnwritable { id: String = "data/0", error: String }
         Blocked: "storage {id} cannot be written: {error}; {AGAIN}",
         short: "storage {id} cannot be written: {error}" | "storage {id} cannot be written",
-        meaning: "The storage is full or read-only.",
-        remedy: "Fix the cause. The charm retries in every hook.";
+        help: "The storage is full or read-only.";
     NotAttached { unit: UnitName = "etcd/0" }
         Blocked: "etcd's data is on storage that is not attached: attach it again (juju attach-storage \
             {unit}), or replace this unit",
         short: "etcd's data is on storage that is not attached",
         next: "attach it again with juju attach-storage",
-        meaning: "etcd cannot start without its data.",
-        remedy: "Attach that storage again, or replace this unit.";
+        help: "";
     Detached { why: String, unit: UnitName = "etcd/0" }
         Blocked: "etcd's data is on storage that was detached{why}: attach it again (juju attach-storage \
             {unit}), or replace this unit",
         short: "etcd's data is on storage that was detached",
         next: "attach it again with juju attach-storage",
-        meaning: "etcd cannot start without its data.",
-        remedy: "Attach that storage again, or replace this unit.";
+        help: "";
     AnotherDevice { id: String = "data/0" }
         Blocked: "storage {id} does not have etcd's data: attach the storage that does, or replace this \
             unit",
-        meaning: "A different device was attached. The charm has not changed anything on it.",
-        remedy: "Attach the correct storage, or replace this unit.";
+        help: "A different device was attached. The charm has not changed anything on it.";
     NotMovedToStorage { id: String = "data/0", error: String }
         Blocked: "etcd's data was not moved to storage {id}: {error}; {AGAIN}",
         short: "etcd's data was not moved to storage {id}: {error}"
             | "etcd's data was not moved to storage {id}",
-        meaning: "etcd keeps running with its data in the old location.",
-        remedy: "Fix the cause. The charm retries in every hook.";
+        help: "etcd keeps running with its data in the old location.";
     MayBeNeeded { id: String = "data/0", whose: String = "etcd/0", size: String = " (from a cluster of 3)" }
         Blocked: "storage {id} holds data of {whose}{size}, and without a quorum the charm cannot tell \
             whether that data is needed: bring the other members back, or detach the storage (juju \
             detach-storage {id})",
         short: "storage {id} holds data that the cluster may need, and there is no quorum",
         next: "bring the other members back",
-        meaning: "The storage contains the data of an earlier unit, which may include writes that no other \
-            member has. Writes could be lost if the charm started etcd on this data, or if it moved the \
-            data aside.",
-        remedy: "Bring the other members back, or [decide what to do with the \
+        help: "The storage contains the data of an earlier unit, which may include writes that no other member has. \
+            Writes could be lost if the charm started etcd on this data, or if it moved the data aside. Bring the \
+            other members back, or [decide what to do with the \
             data](../how-to/use-storage.md#storage-with-a-previous-units-data).";
     RestoredByHand { cluster: String = "cdf818194e3a8c32", alternative: String = "", first: String = "", unit: UnitName = "etcd/0" }
         Blocked: "etcd was restored by hand (cluster {cluster}), and the charm neither manages it nor backs \
             it up. {alternative}To keep the restored data, stop all clients, {first}then follow the \
             instructions in the field named next in the output of: juju run {unit} snapshot --wait=30m",
         short: "etcd was restored by hand, and the charm neither manages it nor backs it up",
-        meaning: "This unit's data has a new cluster ID, as happens after `etcdutl snapshot restore`. The \
-            charm leaves etcd unchanged. If the previous cluster still has a quorum, the status also says \
-            how to rejoin that cluster.",
-        remedy: "[Save a snapshot and restore it](../how-to/restore.md#after-a-restore-with-etcdutl).";
+        help: "This unit's data has a new cluster ID, as happens after `etcdutl snapshot restore`. The charm leaves \
+            etcd unchanged. If the previous cluster still has a quorum, the status also says how to rejoin that \
+            cluster. [Save a snapshot and restore it](../how-to/restore.md#after-a-restore-with-etcdutl).";
     NotCleared { error: String }
         Blocked: "The etcd of an earlier unit cannot be removed from this machine: {error}; {AGAIN}",
         short: "The etcd of an earlier unit cannot be removed from this machine",
-        meaning: "A previous unit left etcd installed on this machine. This unit removes that installation \
-            in order to install the etcd that its own options specify. No data is changed.",
-        remedy: "Fix the cause. The charm retries in every hook.";
+        help: "A previous unit left etcd installed on this machine. This unit removes that installation in order to \
+            install the etcd that its own options specify. No data is changed.";
     StillInUse { error: String }
         Blocked: "Storage cannot be unmounted: {error}; stop the program that is using it (find it with \
             fuser -vm {STORAGE})",
         short: "Storage cannot be unmounted",
         next: "find the program that uses it with fuser -vm {STORAGE}",
-        meaning: "A program is using `/media/etcd`.",
-        remedy: "Find the program with `fuser -vm /media/etcd`, and stop it.";
+        help: "";
     NotMovedOffStorage { why: String }
         Blocked: "etcd's data cannot be moved off its storage: {why}",
         short: "etcd's data cannot be moved off its storage",
-        meaning: "The storage is being detached, but the cluster needs this member, or the machine's own \
-            disk does not have enough free space. etcd keeps running.",
-        remedy: "Fix the cause given in the status. See [detach \
+        help: "The storage is being detached, but the cluster needs this member, or the machine's own disk does not \
+            have enough free space. etcd keeps running. See [detach \
             storage](../how-to/use-storage.md#detach-storage).";
     Damaged { damage: String, why: Advice }
         Blocked: "Data directory is damaged, {damage}: etcd cannot start; {why}; keep the disk",
         short_from: why.short("Data directory is damaged, so etcd cannot start"),
-        meaning: "The write-ahead log or the database is missing or damaged. The charm cannot replace the \
-            member, either because the other members have no quorum or because it already replaced this \
-            unit's member less than a day ago.",
-        remedy: "Keep the disk and follow the status. See [a member with damaged \
+        help: "The write-ahead log or the database is missing or damaged. The charm cannot replace the member, \
+            either because the other members have no quorum or because it already replaced this unit's member less \
+            than a day ago. See [a member with damaged \
             data](../how-to/replace-a-lost-machine.md#a-member-whose-data-is-damaged).";
 
     Deleted { what: Deleted = "a write-ahead log file (member/wal)", remedy: Advice }
@@ -116,77 +101,64 @@ reasons! {
             {remedy}",
         short: "Do not restart etcd or this machine: {what} was deleted"
             | "Do not restart etcd or this machine: some of etcd's files were deleted",
-        meaning: "etcd is still serving, but would not be able to start again if it stopped, so the charm \
-            does not restart it. If the database was deleted, the charm rewrites it automatically. If other \
-            files were deleted, the charm replaces the member, provided that the cluster has at least three \
-            members and all are healthy.",
-        remedy: "Follow the status. See [deleted \
-            files](../how-to/replace-a-lost-machine.md#deleted-data-files).";
+        help: "etcd is still serving, but would not be able to start again if it stopped, so the charm does not \
+            restart it. If the database was deleted, the charm rewrites it automatically. If other files were \
+            deleted, the charm replaces the member, provided that the cluster has at least three members and all are \
+            healthy. See [deleted files](../how-to/replace-a-lost-machine.md#deleted-data-files).";
 
     SetBack { sign: String = "it is from before etcd/1 joined", why: Advice }
         Blocked: "This unit's data was set back, {sign}: etcd stays stopped; {why}",
         short_from: why.short("This unit's data was set back, so etcd stays stopped"),
-        meaning: "The machine or its disk was reverted to an earlier state, such as a VM snapshot, and the \
-            other members cannot replace this unit's member yet.",
-        remedy: "Follow the status. See [a reverted \
+        help: "The machine or its disk was reverted to an earlier state, such as a VM snapshot, and the other \
+            members cannot replace this unit's member yet. See [a reverted \
             machine](../how-to/replace-a-lost-machine.md#a-machine-that-was-reverted-to-an-earlier-state).";
     Unreadable { why: String }
         Blocked: "Data directory cannot be read: {why}; etcd stays stopped: check the disk",
         short: "Data directory cannot be read: {why}" | "Data directory cannot be read, so etcd stays stopped",
         next: "check the disk",
-        meaning: "The disk is not responding, or something other than the data directory is at that path.",
-        remedy: "Check the disk. The charm retries in every hook.";
+        help: "The disk is not responding, or something other than the data directory is at that path.";
     NoRoomToJoin { shortage: String = "1458 MiB are needed in /var/snap/etcd/current, but only 1024 MiB are free" }
         Blocked: "No room to join the cluster: {shortage}; free some space, or run the remove-old-data \
             action",
         short: "No room to join the cluster",
         next: "free some disk space, or run the remove-old-data action",
-        meaning: "The disk does not have enough free space for the cluster's database and a write-ahead log. \
-            Old data that was moved aside may be using the space.",
-        remedy: "[Free some disk space](machines.md#free-disk-space). The charm retries in every hook.";
+        help: "[Free some disk space](machines.md#free-disk-space).";
     PlaceUnknown { key: &'static str = "data-dir", usual: String = "/var/snap/etcd/current" }
         Blocked: "{COMMON}/etcd.conf.yml has lost {key}, so etcd is not started: set {key} in that file to \
             the directory that etcd last used, which is {usual} unless you moved it",
         short: "{COMMON}/etcd.conf.yml has lost {key}, so etcd is not started",
-        meaning: "The setting's name is misspelled, or the file was emptied, truncated or deleted. The charm \
-            does not fall back to the default directory, which may hold an old copy of the data.",
-        remedy: "Correct the setting's name, or add the line `data-dir: DIRECTORY`. The next hook will write \
-            the rest of the file.";
+        help: "The setting's name is misspelled, or the file was emptied, truncated or deleted. The charm does not \
+            fall back to the default directory, which may hold an old copy of the data. The next hook will write the \
+            rest of the file.";
     NothingThere { place: String = "/srv/etcd" }
         Blocked: "etcd.conf.yml says that etcd's data is in {place}, but nothing is there: mount it or \
             restore the data there; if the data is lost for good, remove this unit and add another",
         short: "etcd.conf.yml says that etcd's data is in {place}, but nothing is there"
             | "etcd.conf.yml says that etcd's data is in a directory that is empty",
-        meaning: "The file specifies a custom `data-dir` or `wal-dir`, and that directory is empty or not \
-            mounted.",
-        remedy: "Mount the directory, or follow the status. The charm retries in every hook.";
+        help: "The file specifies a custom `data-dir` or `wal-dir`, and that directory is empty or not mounted.";
     OnlyInUsualPlace { place: String = "/srv/etcd", keys: &'static str = "data-dir" }
         Blocked: "etcd.conf.yml says that etcd's data is in {place}, but nothing is there, while {DATA} \
             holds data: move the data to the configured location, or correct {keys} in etcd.conf.yml",
         short: "etcd.conf.yml says that etcd's data is in {place}, but it is in the default directory"
             | "etcd.conf.yml says that etcd's data is in a directory that is empty",
-        meaning: "The file specifies an empty directory, but the default directory contains data.",
-        remedy: "Move the data, or correct the file. The charm retries in every hook.";
+        help: "";
     NewerInUsualPlace { place: String = "/srv/etcd", keys: &'static str = "data-dir" }
         Blocked: "etcd.conf.yml says that etcd's data is in {place}, but the data in {DATA} is newer: etcd \
             stays stopped; correct {keys} in etcd.conf.yml, or move {DATA}/member away",
         short: "etcd.conf.yml says that etcd's data is in {place}, but newer data is elsewhere"
             | "etcd.conf.yml says that etcd's data is in one directory, but another has newer data",
-        meaning: "There are two copies of the data, and the file points to the older one.",
-        remedy: "Correct the file, or move the newer copy out of the way.";
+        help: "";
     NotMovedHome { place: String = "/srv/etcd", why: String }
         Blocked: "etcd's data is in {place} and was not moved to {DATA}: {why}; {AGAIN}",
         short: "etcd's data is in {place} and was not moved to {DATA}" | "etcd's data was not moved to {DATA}",
-        meaning: "etcd is serving from the directory that its configuration file specifies. The charm \
-            normally keeps the data in its default directory, but could not move it there.",
-        remedy: "Fix the cause. If disk space is short, free some or [add \
-            storage](../how-to/use-storage.md). The charm retries in every hook.";
+        help: "etcd is serving from the directory that its configuration file specifies. The charm normally keeps \
+            the data in its default directory, but could not move it there. If disk space is short, free some or \
+            [add storage](../how-to/use-storage.md).";
     NotMovedHomeYet { place: String = "/srv/etcd", why: String }
         Waiting: "etcd's data is in {place} and was not moved to {DATA}: {why}",
         short: "etcd's data is in {place} and was not moved to {DATA} yet"
             | "etcd's data was not moved to {DATA} yet",
-        meaning: "Moving the data requires a restart of etcd, which is not possible yet.",
-        remedy: "Wait, or fix the cause given in the status.";
+        help: "Moving the data requires a restart of etcd, which is not possible yet.";
     Foreign {
         place: String = "/var/snap/etcd/current", whose: String, unit: UnitName = "etcd/0", data: String
     }
@@ -195,10 +167,8 @@ reasons! {
         short: "{place} holds data of {whose}"
             | "{place} holds data of another owner"
             | "This machine holds etcd data of another owner",
-        meaning: "The data on this machine belongs to another application, or to an earlier deployment of \
-            this one.",
-        remedy: "See [machines that already have etcd \
-            data](machines.md#machines-that-already-have-etcd-data).";
+        help: "The data on this machine belongs to another application, or to an earlier deployment of this one. See \
+            [machines that already have etcd data](machines.md#machines-that-already-have-etcd-data).";
     ForeignAndRunning {
         place: String = "/var/snap/etcd/current", whose: String, unit: UnitName = "etcd/0", data: String,
         service: &'static str
@@ -209,14 +179,11 @@ reasons! {
         short: "{place} holds data of {whose}"
             | "{place} holds data of another owner"
             | "This machine holds etcd data of another owner",
-        meaning: "The data on this machine belongs to another application, or to an earlier deployment of \
-            this one, and etcd is running on that data.",
-        remedy: "See [machines that already have etcd \
-            data](machines.md#machines-that-already-have-etcd-data).";
+        help: "See [machines that already have etcd data](machines.md#machines-that-already-have-etcd-data).";
     Lost { id: MemberId, why: Advice }
         Blocked: "Data of member {id} is lost, and the member cannot be replaced: {why}",
         short_from: why.short(&format!("Data of member {id} is lost")),
-        meaning: "Either the other members would lose their quorum if this member were replaced, or it was \
-            already replaced less than a day ago.",
-        remedy: "Bring the other members back. If the status says so, remove this unit and add another.";
+        help: "Either the other members would lose their quorum if this member were replaced, or it was already \
+            replaced less than a day ago. Bring the other members back. If the status says so, remove this unit and \
+            add another.";
 }

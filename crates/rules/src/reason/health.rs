@@ -19,28 +19,26 @@ reasons! {
     }
         Blocked: "UnHealthy with {known}: {sick}; {remedy}",
         short_from: summary.prefixed(&format!("UnHealthy with {known}: ")),
-        meaning: "The cluster is serving, but this unit cannot use the named member. `no response` means that \
-            the member's machine is down or that a firewall drops the packets. `refused` means that its etcd \
-            is stopped or that a firewall rejects the packets. `is not serving reads` means that the member \
-            responds but [lags behind the others](../how-to/slow-cluster.md).",
-        remedy: "Follow the status. Every unit must be able to reach the client port and the peer port of \
-            every other unit. If the machine is lost, [replace it](../how-to/replace-a-lost-machine.md). The \
-            status suggests this only if nothing responds at the machine's address.";
+        help: "The cluster is serving, but this unit cannot use the named member. `no response` means that the \
+            member's machine is down or that a firewall drops the packets. `refused` means that its etcd is stopped \
+            or that a firewall rejects the packets. `is not serving reads` means that the member responds but [lags \
+            behind the others](../how-to/slow-cluster.md). Every unit must be able to reach the client port and the \
+            peer port of every other unit. If the machine is lost, [replace \
+            it](../how-to/replace-a-lost-machine.md). The status suggests this only if nothing responds at the \
+            machine's address.";
     Restarting { unit: UnitName = "etcd/1" }
         Waiting: "Waiting for {unit} to restart",
-        meaning: "The named unit has stopped its member on purpose, for a restart or an upgrade. The other members \
-            are serving.",
-        remedy: "No action is needed. If the member does not return in time, the status changes to `UnHealthy`.";
+        help: "The named unit has stopped its member on purpose, for a restart or an upgrade. The other members are \
+            serving. If the member does not return in time, the status changes to `UnHealthy`.";
     PeerPortClosed {
         who: String = "etcd/0 (10.0.0.1)", ports: String = "port 2379: open, port 2380: no response", remedy: Advice
     }
         Blocked: "Cannot reach the peer port of {who}: {ports}; {remedy}",
         short: "Cannot reach the peer port of {who}" | "Cannot reach the peer port of another member",
         next: "check the firewall and the certificates",
-        meaning: "The named member is running, but this unit's member cannot communicate with it, so one of \
-            the two cannot join the cluster or keep up with it.",
-        remedy: "Open `management_port` between all units, in both directions. If a certificate is rejected, \
-            check the machines' clocks and the other unit's status.";
+        help: "The named member is running, but this unit's member cannot communicate with it, so one of the two \
+            cannot join the cluster or keep up with it. Open `management_port` between all units, in both \
+            directions. If a certificate is rejected, check the machines' clocks and the other unit's status.";
     SickWithoutUnit {
         known: KnownPeers = "3 known peers", sick: String = "etcd/2 (10.0.0.3) unreachable",
         name: String = "etcd2", id: MemberId
@@ -50,47 +48,36 @@ reasons! {
             good, run etcdctl member remove {id} in a root shell on this unit",
         short: "UnHealthy with {known}: {name} does not respond and has no unit"
             | "UnHealthy with {known}: a member without a unit does not respond",
-        meaning: "The charm cannot confirm that the member's unit was removed, so it keeps the member.",
-        remedy: "Find the cause in `juju debug-log`. If the machine is permanently lost, remove the member \
-            with the command in the status.";
+        help: "";
     NoQuorum { known: KnownPeers = "3 known peers", why: String, remedy: Advice, summary: Short }
         Blocked: "UnHealthy with {known}: no quorum; {why}; {remedy}",
         short_from: without_quorum(*known, summary),
-        meaning: "At least half of the members are not responding, so the cluster cannot serve writes or \
-            linearizable reads.",
-        remedy: "Follow the status to bring the other members back. If their machines or their data are \
-            permanently lost, [recover the quorum](../how-to/recover-lost-quorum.md). The status suggests a \
-            recovery only if the reachable members are too few for a quorum. A member that refuses \
-            connections counts as reachable.";
+        help: "At least half of the members are not responding, so the cluster cannot serve writes or linearizable \
+            reads. If their machines or their data are permanently lost, [recover the \
+            quorum](../how-to/recover-lost-quorum.md). The status suggests a recovery only if the reachable members \
+            are too few for a quorum. A member that refuses connections counts as reachable.";
     SilentWithoutQuorum { known: KnownPeers = "3 known peers", says: String, remedy: Advice, summary: Short }
         Blocked: "UnHealthy with {known}: no quorum; etcd is waiting for one: {says}; {remedy}",
         short_from: without_quorum(*known, summary),
-        meaning: "This unit's etcd was started while the cluster had no quorum, and will not respond until \
-            there is a quorum.",
-        remedy: "Follow the status to bring the other members back. If their machines or their data are \
-            permanently lost, [recover the quorum](../how-to/recover-lost-quorum.md). The status suggests a \
-            recovery only if the reachable members are too few for a quorum. A member that refuses \
-            connections counts as reachable.";
+        help: "This unit's etcd was started while the cluster had no quorum, and will not respond until there is a \
+            quorum. Proceed as for any [lost quorum](../how-to/recover-lost-quorum.md).";
     HealthActionFailed { why: String }
         Blocked: "The action health has failed: {why}",
         short: "The action health has failed: the cluster was unhealthy",
         next: "follow its output",
-        meaning: "The `health` action found a problem while this unit was active, and no other status \
-            describes that problem.",
-        remedy: "Read the action's output. The next hook, or a successful run of `health`, will update the \
+        help: "The `health` action found a problem while this unit was active, and no other status describes that \
+            problem. Read the action's output. The next hook, or a successful run of `health`, will update the \
             status.";
     AlarmsUnknown { known: KnownPeers = "3 known peers", cause: String }
         Blocked: "UnHealthy with {known}: alarms cannot be listed: {cause}; {AGAIN}",
         short: "UnHealthy with {known}: alarms cannot be listed",
-        meaning: "The members respond, but the request to list etcd's alarms fails.",
-        remedy: "If the status persists, run the `health` action, and run `journalctl -u snap.etcd.etcd` on \
-            the unit (with `bin-source`, use `-u etcd-release`).";
+        help: "If the status persists, run the `health` action, and run `journalctl -u snap.etcd.etcd` on the unit \
+            (with `bin-source`, use `-u etcd-release`).";
     LockedOut { user: String = "client", remedy: Advice = "on any unit, run etcdctl …" }
         Blocked: "etcd's users and roles are on, and the charm's user {user} lacks the role root: {remedy}",
         short: "etcd's users and roles are on, and the charm is locked out",
-        meaning: "etcd authentication is enabled, and the charm is locked out. etcd keeps serving the \
-            clients that have access, but the charm makes no changes.",
-        remedy: "Run the two commands in the status. See [when the charm is locked \
+        help: "etcd authentication is enabled, and the charm is locked out. etcd keeps serving the clients that have \
+            access, but the charm makes no changes. See [when the charm is locked \
             out](access.md#when-the-charm-is-locked-out).";
     Rivals { first: UnitName = "etcd/0", others: String = "etcd/1", remedy: Advice = "juju remove-unit --force etcd/1" }
         Blocked: "{first} and {others} each serve as a separate cluster, so writes to one never reach the \
@@ -99,31 +86,27 @@ reasons! {
         short: "{first} and {others} each serve as a separate cluster"
             | "{first} and others each serve as a separate cluster",
         next: "stop the clients, and run the health action",
-        meaning: "The cluster has split in two. Either the quorum was recovered on both units, or it was \
-            recovered on one while the other was still serving, or several machines were reverted to an \
-            earlier state together.",
-        remedy: "Stop the clients, run the `snapshot` action on each unit, and download the snapshots. \
-            Remove the unit that you can do without (`juju remove-unit etcd/1 --force`), then write any data \
-            that only that unit had to the remaining cluster.";
+        help: "The cluster has split in two. Either the quorum was recovered on both units, or it was recovered on \
+            one while the other was still serving, or several machines were reverted to an earlier state together. \
+            Download the snapshots before you remove a unit, and then write any data that only that unit had to the \
+            remaining cluster.";
     PredatesRecovery { on: UnitName = "etcd/0", unit: UnitName = "etcd/0", remedy: Advice }
         Blocked: "This unit's data predates the recovery of the quorum on {on}, and the recovered cluster \
             does not respond: bring {unit} back, and this unit will rejoin automatically; {remedy}",
         short: "This unit's data predates the recovery of the quorum, and {unit} does not respond"
             | "This unit's data predates the recovery of the quorum",
         next: "bring {unit} back",
-        meaning: "This member came back after the quorum was recovered without it, and the recovered cluster \
-            is unreachable. etcd stays stopped, because any writes that it accepted would be lost.",
-        remedy: "Bring back the unit that the status names. If that unit is permanently lost, remove it and \
-            run `recover-quorum` on this unit.";
+        help: "This member came back after the quorum was recovered without it, and the recovered cluster is \
+            unreachable. etcd stays stopped, because any writes that it accepted would be lost. If the named unit \
+            is permanently lost, remove it and run `recover-quorum` on this unit.";
     PredatesLostRecovery { remedy: Advice = "run the recover-quorum action on etcd/1" }
         Blocked: "This unit's data predates the recovery of the quorum on units that are gone: if the \
             list-backups action shows newer data, or you have a newer snapshot, run the restore action, \
             otherwise {remedy}",
         short: "This unit's data predates the recovery of the quorum on units that are gone",
-        meaning: "This member came back after the quorum was recovered without it, and the units of the \
-            recovered cluster have since been removed. etcd stays stopped, because its data lacks the writes \
-            that those units accepted.",
-        remedy: "Restore newer data [from the backup store](../how-to/restore.md) or [from a \
+        help: "This member came back after the quorum was recovered without it, and the units of the recovered \
+            cluster have since been removed. etcd stays stopped, because its data lacks the writes that those units \
+            accepted. Restore newer data [from the backup store](../how-to/restore.md) or [from a \
             snapshot](../how-to/restore.md#from-a-snapshot), or [recover the \
             quorum](../how-to/recover-lost-quorum.md) from this unit's data.";
     AllDataLost {
@@ -135,34 +118,28 @@ reasons! {
             attach-storage {unit} ID instead, which keeps the last writes too; with only a snapshot, juju \
             attach-resource {application} snapshot=FILE.gz, then {remedy}",
         short: "All data of the cluster is lost, and must be restored from storage or a backup",
-        meaning: "The application has run a cluster before, but no unit has that cluster's data.",
-        remedy: "[Restore from the backup store or from a \
-            snapshot](../how-to/restore.md#when-all-data-is-lost). If `juju storage` lists detached storage \
-            that has the data, [attach that storage](../how-to/use-storage.md) instead, because it also has \
-            the latest writes. Remove the application and deploy it again only if you have no backup, \
-            snapshot or storage.";
+        help: "[Restore from the backup store or from a snapshot](../how-to/restore.md#when-all-data-is-lost). \
+            Prefer [detached storage](../how-to/use-storage.md) that has the data. Remove the application and deploy \
+            it again only if you have no backup, snapshot or storage.";
     RestoreUnderWay { unit: UnitName = "etcd/0", remedy: Advice }
         Waiting: "Waiting for the restore on {unit}: the cluster accepts no writes until the restore has \
             finished; {remedy}",
         short: "Waiting for the restore on {unit}, which blocks writes",
-        meaning: "The named unit has fenced the cluster (blocked writes with an alarm), so that the restore \
-            cannot discard a write that was acknowledged in the meantime.",
-        remedy: "No action is needed. If the action was killed, that unit's next hook will finish the \
-            restore or roll it back. If that unit's machine is lost, run `alarm-disarm` to let the cluster \
-            serve its previous data again. If the quorum is lost too, run `recover-quorum` first.";
+        help: "The named unit has fenced the cluster (blocked writes with an alarm), so that the restore cannot \
+            discard a write that was acknowledged in the meantime. If the action was killed, that unit's next hook \
+            will finish the restore or roll it back. If that unit's machine is lost, run `alarm-disarm` to let the \
+            cluster serve its previous data again. If the quorum is lost too, run `recover-quorum` first.";
     RestoreInterrupted { why: String, kept: String }
         Blocked: "A restore was interrupted and the previous data cannot be put back: {why}; check the disk \
             and the next hook will retry; the previous data is in {kept}",
         short: "A restore was interrupted and the previous data cannot be put back",
         next: "check the disk, and run the health action",
-        meaning: "etcd stays stopped. The status gives the cause and the location of the previous data.",
-        remedy: "Check the disk. The charm retries in every hook.";
+        help: "etcd stays stopped.";
     RecoveryInterrupted { step: String, why: String, kept: String }
         Blocked: "recover-quorum was interrupted: {step}: {why}; fix the cause and the next hook will retry; \
             the previous data is in {kept}",
         short: "recover-quorum was interrupted, and etcd stays stopped",
-        meaning: "The recovery can be neither finished nor rolled back. etcd stays stopped.",
-        remedy: "Fix the cause. The charm retries in every hook.";
+        help: "The recovery can be neither finished nor rolled back. etcd stays stopped.";
     StoreRefused {
         why: String = "cannot list the backup store: … (check the integrator's keys): …",
         unit: String = "etcd/0",
@@ -171,58 +148,51 @@ reasons! {
     }
         Blocked: "No backups: {why}; to check again: juju exec --unit {unit} hooks/update-status; etcd: {cluster}",
         short_from: summary.clone(),
-        meaning: "The backup store rejects the credentials, denies access, or has no such bucket, and this location \
-            and these credentials have never worked on this unit. etcd is healthy, and all operations still work.",
-        remedy: "Correct the integrator's options. If you change only the store, for example by creating the bucket, \
-            no hook runs: run the command in the status.";
+        help: "The backup store rejects the credentials, denies access, or has no such bucket, and this location and \
+            these credentials have never worked on this unit. etcd is healthy, and all operations still work. \
+            Correct the integrator's options. If you change only the store, for example by creating the bucket, no \
+            hook runs: run the command in the status.";
     NoSpace
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action",
-        meaning: "The database has reached its quota, so etcd rejects writes.",
-        remedy: "See [what to do when the database is full](../how-to/full-database.md).";
+        help: "See [what to do when the database is full](../how-to/full-database.md).";
     NoSpaceRecovering
         Blocked: "NOSPACE alarm: the database is full and recovery is under way; if this lasts, run the maintain action",
-        meaning: "etcd rejects writes, but the data fits below the quota, so the units are [defragmenting their \
-            members in turn](../how-to/full-database.md#automatic-recovery). They wait for a member that runs \
-            without serving.",
-        remedy: "Wait. If the alarm outlasts the next `update-status`, [run `maintain`](../how-to/full-database.md).";
+        help: "etcd rejects writes, but the data fits below the quota, so the units are [defragmenting their members \
+            in turn](../how-to/full-database.md#automatic-recovery). They wait for a member that runs without \
+            serving. If the alarm outlasts the next `update-status`, [run `maintain`](../how-to/full-database.md).";
     NoSpaceRemains { why: &'static str = "it has already done so within the last hour" }
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action; the charm \
             cannot free space itself because {why}",
         short: "NOSPACE alarm: the database is full and rejects writes",
         next: "run the maintain action",
-        meaning: "The database has reached its quota, and [automatic \
-            recovery](../how-to/full-database.md#automatic-recovery) cannot end the alarm.",
-        remedy: "See [what to do when the database is full](../how-to/full-database.md).";
+        help: "[Automatic recovery](../how-to/full-database.md#automatic-recovery) cannot end the alarm. See [what \
+            to do when the database is full](../how-to/full-database.md).";
     Corrupt { remedy: Advice = "juju run etcd/0 checkup --wait=30m" }
         Blocked: "CORRUPT alarm: members disagree about the data; to find out which member has diverged: \
             {remedy}",
         short: "CORRUPT alarm: members disagree about the data",
         next: "run the checkup action to find the diverged member",
-        meaning: "etcd's own corruption check has stopped all writes. The alarm does not reliably identify \
-            the diverged member.",
-        remedy: "[Compare the members](../how-to/replace-a-lost-machine.md#a-member-with-diverged-data).";
+        help: "etcd's own corruption check has stopped all writes. The alarm does not reliably identify the diverged \
+            member. [Compare the members](../how-to/diverged-data.md).";
     Diverged { who: String = "etcd/1", remedy: Advice = "juju run etcd/1 replace-data --wait=30m" }
         Blocked: "The data of {who} differs from the majority's: {remedy}",
         short: "The data of {who} differs from the majority's"
             | "The data of some members differs from the majority's",
-        meaning: "The named member has diverged: it returns wrong data to its clients, and is not used for \
-            backups. The charm does not restart any member until this is fixed. If the diverged member is \
-            the raft leader, no unit can join either.",
-        remedy: "[Replace the member's \
-            data](../how-to/replace-a-lost-machine.md#a-member-with-diverged-data).";
+        help: "The named member has diverged: it returns wrong data to its clients, and is not used for backups. The \
+            charm does not restart any member until this is fixed. If the diverged member is the raft leader, no \
+            unit can join either. [Replace the member's \
+            data](../how-to/diverged-data.md).";
     Unverified { why: String, remedy: Advice = "juju run etcd/0 checkup --wait=30m" }
         Blocked: "etcd reported a data inconsistency at startup, and no comparison has cleared it: {why}; {remedy}",
         short: "etcd reported a data inconsistency at startup, and no comparison has cleared it",
-        meaning: "This member or another one may have diverged, and the charm has not yet been able to rule \
-            that out. It compares the members' data again in every hook.",
-        remedy: "Make sure that all members are up and run the same version of etcd, so that they can be \
-            [compared](../how-to/replace-a-lost-machine.md#a-member-with-diverged-data).";
+        help: "This member or another one may have diverged, and the charm has not yet been able to rule that out. \
+            It compares the members' data again in every hook. Make sure that all members are up and run the same \
+            version of etcd, so that they can be \
+            [compared](../how-to/diverged-data.md).";
     NoMajority { remedy: Advice = "save a snapshot of each unit, and run replace-data force=true on a unit whose data you want to discard" }
         Blocked: "The members' data differs, and no majority agrees: {remedy}",
         short: "The members' data differs, and no majority agrees",
-        meaning: "The charm cannot tell which member's data is correct, so it does not choose.",
-        remedy: "[Choose which data to \
-            keep](../how-to/replace-a-lost-machine.md#a-member-with-diverged-data).";
+        help: "[Choose which data to keep](../how-to/diverged-data.md).";
 }
 
 fn without_quorum(known: KnownPeers, cause: &Short) -> Short {

@@ -9,8 +9,7 @@ pub(super) struct Row {
     pub short: Option<Short>,
     /// One of the fields provides the short form.
     pub has_short_from: bool,
-    pub meaning: &'static str,
-    pub remedy: &'static str,
+    pub help: &'static str,
 }
 
 /// Chooses the value of a field, given its name and its example.
@@ -22,9 +21,9 @@ pub(super) fn example(_field: &str, example: &str) -> String {
 
 /// A row of a table for each reason, with its message between `before` and `after`.
 fn framed(before: &str, rows: Vec<Row>, after: &str) -> String {
-    let line = |Row { kind, message, meaning, remedy, .. }: &Row| {
+    let line = |Row { kind, message, help, .. }: &Row| {
         let status = format!("{kind}: `{before}{message}{after}`");
-        let cells = [status.as_str(), meaning, remedy].map(|cell| cell.replace('|', "\\|"));
+        let cells = [status.as_str(), help].map(|cell| cell.replace('|', "\\|"));
         format!("| {} |", cells.join(" | "))
     };
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
@@ -35,7 +34,7 @@ fn page() -> String {
     let healthy = Reason::Healthy { voters: 3, warnings: vec![] };
     format!(
         include_str!("page.md.in"),
-        head = "| status | meaning | what to do |\n| --- | --- | --- |",
+        head = "| status | what it means, and what to do |\n| --- | --- |",
         health = lines(HealthReason::rows(example)),
         data = lines(DataReason::rows(example)),
         start = lines(StartReason::rows(example)),

@@ -13,21 +13,18 @@ reasons! {
         Maintenance: "{unit} is paused; to start its member again: {remedy}",
         short: "{unit} is paused",
         next: "{remedy}",
-        meaning: "The `pause` action or an Ubuntu upgrade has stopped this member, and it stays stopped \
-            until it is resumed.",
-        remedy: "[Resume the unit](../how-to/reboot.md) when the work on its machine is done.";
+        help: "The `pause` action or an Ubuntu upgrade has stopped this member, and it stays stopped until it is \
+            resumed. [Resume the unit](../how-to/reboot.md) when the work on its machine is done.";
     AwaitsResume { step: String = "Restarting etcd", unit: UnitName = "etcd/1", remedy: Advice = "juju run etcd/1 resume" }
         Waiting: "Waiting for {unit}, which is paused (next step: {step}): {remedy}",
         short: "Waiting for {unit}, which is paused",
         next: "{remedy}",
-        meaning: "Routine restarts and new members wait while another member is paused.",
-        remedy: "Resume the paused unit. This unit will then continue automatically.";
+        help: "";
     NoQuorum { unit: UnitName = "etcd/1", remedy: Advice = "juju run etcd/1 resume" }
         Blocked: "UnHealthy: no quorum while {unit} is paused; {remedy}",
         short: "UnHealthy: no quorum while {unit} is paused",
         next: "resume it, or run the health action",
-        meaning: "A pause was forced, or another member failed during the pause. The cluster cannot serve \
-            writes or linearizable reads.",
-        remedy: "Resume the paused unit, which still has its data. If its machine is unreachable, the status \
-            also says what to do if the machine is permanently lost.";
+        help: "A pause was forced, or another member failed during the pause. The cluster cannot serve writes or \
+            linearizable reads. Resume the paused unit, which still has its data. If its machine is unreachable, the \
+            status also says what to do if the machine is permanently lost.";
 }

@@ -9,29 +9,24 @@ reasons! {
 
     InProgress { step: String = "Installing etcd from …" }
         Maintenance: "{step}",
-        meaning: "The status shows what the charm is doing. Installing etcd is shown immediately. \
-            Any other step is shown after ten seconds. Right after a boot, \
-            snapd alone may need a minute.",
-        remedy: "No action is needed.";
+        help: "The status shows what the charm is doing. Installing etcd is shown immediately. Any other step is \
+            shown after ten seconds. Right after a boot, snapd alone may need a minute.";
     Stopping { work: String = "Restarting etcd", unit: String = "etcd/0" }
         Maintenance: "{work}; if this status stays, run juju exec --unit {unit} hooks/update-status",
         short: "{work}" | "Restarting etcd",
         next: "if this stays, run hooks/update-status",
-        meaning: "The charm is about to stop this unit's etcd, or to fence the cluster for a restore. The status \
-            stays if an action is canceled meanwhile.",
-        remedy: "Wait. If no action is running on the unit, run the command in the status: that hook finishes \
-            the work or rolls it back. Do not repeat the action first.";
+        help: "The charm is about to stop this unit's etcd, or to fence the cluster for a restore. The status stays \
+            if an action is canceled meanwhile. If no action is running on the unit, run the command in the status: \
+            that hook finishes the work or rolls it back. Do not repeat the action first.";
     Pending { what: String, summary: Short }
         Waiting: "{what}",
         short_from: summary.clone(),
-        meaning: "A running hook has been waiting for more than three seconds. The message is either the \
-            error of a step that the hook is retrying, or the status from this page that the hook will set \
-            if the wait times out.",
-        remedy: "Wait until the hook has finished.";
+        help: "A running hook has been waiting for more than three seconds. The message is either the error of a \
+            step that the hook is retrying, or the status from this page that the hook will set if the wait times \
+            out.";
     GivenUp { step: String = "Restarting etcd", why: String }
         Waiting: "{step}: {why}",
         short: "{step}: this step has not succeeded yet" | "A step has not succeeded yet",
-        meaning: "The step named at the start of the message has failed, or has had no effect, twice in a \
-            row. This can be any step.",
-        remedy: "Fix the error. The charm retries in every hook.";
+        help: "The step named at the start of the message has failed, or has had no effect, twice in a row. This can \
+            be any step.";
 }

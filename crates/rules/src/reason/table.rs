@@ -20,7 +20,8 @@ pub enum Flag {
 ///   `short`, with alternative format strings for the cause and an optional `next` step, or `short_from`, an expression
 ///   for a cause that one of the fields describes;
 /// - optionally its `flags`, each a [`Flag`];
-/// - its `meaning` and `remedy`, in Markdown; links are relative to the page.
+/// - its `help` for the status page, in Markdown with links relative to that page. It says what the message does not,
+///   and leaves out the general advice at the top of the page, so it may be empty.
 macro_rules! reasons {
     (
         $(#[$doc:meta])+
@@ -31,14 +32,14 @@ macro_rules! reasons {
                 $(short: $cause:literal $(| $shorter:literal)*, $(next: $next:literal,)?)?
                 $(short_from: $short:expr,)?
                 $(flags: $($flag:ident)|+,)?
-                meaning: $meaning:literal, remedy: $remedy:literal;
+                help: $help:literal;
         )+
     ) => {
         $(#[$doc])+
         #[derive(Debug, Clone, PartialEq, Eq)]
         #[allow(missing_docs, reason = "the message shows what each field is")]
         pub enum $name {
-            $(#[doc = concat!("`", $message, "`: ", $meaning)] $variant $({ $($field: $type),+ })?,)+
+            $(#[doc = concat!("`", $message, "`: ", $help)] $variant $({ $($field: $type),+ })?,)+
         }
 
         #[allow(unused_variables, reason = "the message and the short form each use only some fields")]
@@ -93,7 +94,7 @@ macro_rules! reasons {
                     let (kind, message) = (etcd_charm_ports::juju::StatusKind::$kind, format!($message));
                     let short = None $(.or(Some(super::table::short!($cause $(| $shorter)* $(, $next)?))))?;
                     let has_short_from = !stringify!($($short)?).is_empty();
-                    super::page::Row { kind, message, short, has_short_from, meaning: $meaning, remedy: $remedy }
+                    super::page::Row { kind, message, short, has_short_from, help: $help }
                 }),+]
             }
         }

@@ -16,68 +16,56 @@ reasons! {
             version at a time: {how}",
         short: "etcd {version} serves as before, but options and new certificates need 3.4",
         next: "{how}",
-        meaning: "The Python charm (which this charm replaces) left etcd 3.1, 3.2 or 3.3 installed. The \
-            member keeps the configuration and certificates from that charm.",
-        remedy: "[Follow the status](../how-to/refresh.md#from-etcd-31-32-or-33) until all units run 3.4.";
+        help: "The member keeps the configuration and certificates from that charm. [Upgrade all units to \
+            3.4](../how-to/refresh.md#from-etcd-31-32-or-33).";
     AwaitsOutdated { who: String = "etcd/1", version: Version = "3.3.15" }
         Waiting: "Waiting until {who} is upgraded from etcd {version}: see its status",
-        meaning: "Until all members run 3.4, no member is reconfigured and no unit can join.",
-        remedy: "No action is needed. If the named unit is blocked, check its status.";
+        help: "Until all members run 3.4, no member is reconfigured and no unit can join.";
     TooOldToBegin { version: Version = "3.2.21", how: String = "set channel=3.4/stable" }
         Blocked: "etcd {version} is too old for a new member: {how}",
         short: "etcd {version} is too old for a new member",
-        meaning: "The charm starts and joins clusters only with etcd 3.4 or later.",
-        remedy: "Follow the status. The unit has no data, so it can skip versions.";
+        help: "The unit has no data, so it can skip versions.";
     Skips {
         named: String = "channel 3.6/stable", next: Minor = "3.5", set: String = "set channel=3.5/stable"
     }
         Blocked: "{named} skips {next}: {set} first",
         short: "{named} skips {next}",
         next: "upgrade to {next} first",
-        meaning: "etcd must be upgraded one minor version at a time. The `latest` track counts as the \
-            version that it currently has in the snap store.",
-        remedy: "Set the channel or upstream release given in the status.";
+        help: "The `latest` track counts as the version that it currently has in the snap store.";
     Older {
         named: String = "channel 3.6/stable", installed: Minor = "3.7",
         remedy: String = ": run the downgrade action …"
     }
         Blocked: "{named} is older than the installed {installed}{remedy}",
         short: "{named} is older than the installed {installed}",
-        meaning: "etcd keeps running. Before a downgrade, etcd must prepare its data, which only 3.6 and \
-            later can do.",
-        remedy: "[Downgrade the cluster](../how-to/upgrade-etcd.md#roll-back-or-downgrade), or set the \
-            channel given in the status.";
+        help: "etcd keeps running. Before a downgrade, etcd must prepare its data, which only 3.6 and later can do. \
+            [Downgrade the cluster](../how-to/upgrade-etcd.md#roll-back-or-downgrade), or set the channel given in \
+            the status.";
     Preparing { named: String = "channel 3.6/stable", minor: Minor = "3.6", who: String = "etcd/1" }
         Waiting: "{named}: preparing the upgrade to {minor}: waiting for {who}",
         short: "{named}: preparing the upgrade to {minor}",
-        meaning: "etcd 3.6 and 3.7 cannot start if a member's write-ahead log contains old v2 records, so every unit \
+        help: "etcd 3.6 and 3.7 cannot start if a member's write-ahead log contains old v2 records, so every unit \
             checks its log before the first unit upgrades. Before 3.6, or if it finds such records, the unit \
-            restarts etcd one extra time.",
-        remedy: "No action is needed. If the named unit is blocked, check its status.";
+            restarts etcd one extra time.";
     AwaitsTurn { channel: Channel = "3.5/stable", first: UnitName = "etcd/0", to: String = "3.5" }
         Waiting: "channel {channel}: waiting until {first} runs {to}",
-        meaning: "Units upgrade one at a time, in order of unit number.",
-        remedy: "No action is needed. If the named unit is blocked, check its status.";
+        help: "Units upgrade one at a time, in order of unit number.";
     Postponed { named: String = "channel 3.7/stable", why: String }
         Waiting: "{named}: {why}",
         short: "{named}: the version change has to wait",
-        meaning: "The version change has to wait. If the status says `waiting until the cluster has adopted \
-            3.6`, the cluster version has not been raised yet. etcd raises it a few seconds after the last \
-            member is upgraded, and only then can the next upgrade start.",
-        remedy: "No action is needed. If the status persists, check that all members are healthy.";
+        help: "If the status says `waiting until the cluster has adopted 3.6`, the cluster version has not been \
+            raised yet. etcd raises it a few seconds after the last member is upgraded, and only then can the next \
+            upgrade start. If the status persists, check that all members are healthy.";
     Failed { named: String = "channel 3.6/stable", why: String }
         Blocked: "{named}: {why}; {AGAIN}",
         short: "{named}: {why}" | "{named}: the version change has failed",
-        meaning: "The new version of etcd could not be downloaded or installed. The old version keeps \
-            running.",
-        remedy: "Fix the cause. The charm retries in every hook. For `bin-source`, see [upstream \
-            releases](etcd-versions.md#upstream-releases).";
+        help: "The new version of etcd could not be downloaded or installed. The old version keeps running. For \
+            `bin-source`, see [upstream releases](etcd-versions.md#upstream-releases).";
     Interrupted { to: String = "3.5/stable", why: String }
         Waiting: "Switching etcd to {to}: {why}",
         short: "Switching etcd to {to} has not finished"
             | "Switching etcd to another version has not finished",
-        meaning: "The version change was interrupted, or this unit is waiting for its turn.",
-        remedy: "Wait, or fix the cause given in the status.";
+        help: "The version change was interrupted, or this unit is waiting for its turn.";
     ChannelRolledBack {
         named: String = "channel 3.5/stable",
         why: String = "the new etcd did not become healthy and was rolled back: …",
@@ -86,9 +74,8 @@ reasons! {
     }
         Blocked: "{named}: {why}: set channel={stay}, or {retry}",
         short: "{named}: the new etcd failed and was rolled back",
-        meaning: "This unit was rolled back to its previous version of etcd, and the units after it were not \
-            upgraded.",
-        remedy: "Set the previous channel, or find the cause (`journalctl -u snap.etcd.etcd`) and retry.";
+        help: "This unit was rolled back to its previous version of etcd, and the units after it were not upgraded. \
+            Set the previous channel, or find the cause (`journalctl -u snap.etcd.etcd`) and retry.";
 
     RolloutRolledBack {
         named: String = "channel 3.5/stable (revision 8123)",
@@ -97,9 +84,9 @@ reasons! {
     }
         Blocked: "{named}: {why}: {retry}, or run the upgrade action on the leader to retry",
         short: "{named}: the new etcd failed and was rolled back",
-        meaning: "The `upgrade` action tried the named snap revision or the attached snap. The unit was \
-            rolled back to its previous snap, and the units after it were not upgraded.",
-        remedy: "Fix the cause or wait for another snap revision, then run `upgrade` on the leader again.";
+        help: "The `upgrade` action tried the named snap revision or the attached snap. The unit was rolled back to \
+            its previous snap, and the units after it were not upgraded. You can also wait for another snap revision \
+            before you retry.";
     FromResource {
         channel: Channel = "3.5/stable", how: &'static str = "run upgrade on the leader",
         stay: Channel = "3.4/stable"
@@ -108,59 +95,49 @@ reasons! {
             or set channel={stay}",
         short: "channel {channel}: etcd comes from the attached resource",
         next: "attach another snap, or set channel={stay}",
-        meaning: "An attached snap takes precedence over the snap store.",
-        remedy: "[Upgrade with the attached snap](../how-to/upgrade-etcd.md#with-the-snap), or set the \
-            channel given in the status.";
+        help: "An attached snap takes precedence over the snap store. [Upgrade with the attached \
+            snap](../how-to/upgrade-etcd.md#with-the-snap), or set the channel given in the status.";
     AttachedSkips { name: String = "the attached snap (etcd 3.6.16)", next: Minor = "3.5" }
         Blocked: "{name} skips {next}: attach etcd {next}, then run the upgrade action on the leader",
         short: "{name} skips {next}",
         next: "attach etcd {next} first",
-        meaning: "The `upgrade` action has told the units to install the attached snap, but this unit is \
-            more than one minor version behind that snap. etcd keeps running.",
-        remedy: "Follow the status. See [upgrade etcd](../how-to/upgrade-etcd.md).";
+        help: "etcd keeps running. See [upgrade etcd](../how-to/upgrade-etcd.md).";
     AttachedAwaitsTurn { name: String = "the attached snap (etcd 3.6.16)", first: UnitName = "etcd/0" }
         Waiting: "{name}: waiting until {first} runs it",
-        meaning: "Units upgrade one at a time, in order of unit number.",
-        remedy: "No action is needed. If the named unit is blocked, check its status.";
+        help: "Units upgrade one at a time, in order of unit number.";
     SnapStays { why: String }
         Waiting: "bin-source: the etcd snap must not be removed by hand, or snapd deletes etcd's data; the charm \
             could not remove it ({why}), and retries tomorrow",
         short: "bin-source: the etcd snap must not be removed by hand, or snapd deletes etcd's data",
         next: "the charm retries tomorrow",
-        meaning: "etcd now runs from an upstream release (the tarball from `bin-source`), but snapd fails to \
-            remove the old snap.",
-        remedy: "Check `snap changes` on the unit. Do not remove the snap by hand: snapd would delete etcd's \
+        help: "etcd now runs from an upstream release (the tarball from `bin-source`), but snapd fails to remove the \
+            old snap. Check `snap changes` on the unit. Do not remove the snap by hand: snapd would delete etcd's \
             data too.";
     ReleaseStays { version: String = "3.5.33" }
         Blocked: "bin-source: this unit runs etcd {version} from a release, not the snap: set the option \
             again, or replace the unit (juju add-unit, then juju remove-unit)",
         short: "bin-source: this unit runs etcd {version} from a release, not the snap",
         next: "set the option again",
-        meaning: "The option was reset, but a unit cannot switch from an upstream release back to the snap. \
-            etcd keeps running.",
-        remedy: "[Follow the status](etcd-versions.md#upstream-releases).";
+        help: "etcd keeps running. See [upstream releases](etcd-versions.md#upstream-releases).";
     ReleaseRolledBack {
         why: String, previous: &'static str = "set the previous release again",
         retry: Advice = "fix the cause and run juju run etcd/0 retry-change"
     }
         Blocked: "bin-source: {why}: {retry}, {previous}, or set a later release",
         short: "bin-source: the new etcd failed and was rolled back",
-        meaning: "The charm tried the upstream release, but etcd did not become healthy with it.",
-        remedy: "[Follow the status](etcd-versions.md#upstream-releases).";
+        help: "See [upstream releases](etcd-versions.md#upstream-releases).";
     ReleaseFailedElsewhere {
         why: String, unit: UnitName = "etcd/0",
         retry: Advice = "fix the cause and run juju run etcd/0 retry-change"
     }
         Blocked: "bin-source: not tried here, since it failed on {unit}: {why}; set another release, or {retry}",
         short: "bin-source: not tried here, since it failed on {unit}",
-        meaning: "The rollout of an upstream release stops as soon as one unit rolls it back. This member \
-            runs as before.",
-        remedy: "[Follow the status](../how-to/upgrade-etcd.md#what-happens-during-an-upgrade).";
+        help: "This member runs as before. See [what happens during an \
+            upgrade](../how-to/upgrade-etcd.md#what-happens-during-an-upgrade).";
     Refused { named: String = "channel 3.6/stable", why: Obstacle }
         Blocked: "{named}: {why}",
         short_from: why.short().prefixed(&format!("{named}: ")),
-        meaning: "etcd keeps running, but is not upgraded. The rows below explain the possible reasons.",
-        remedy: "Follow the status.";
+        help: "etcd keeps running, but is not upgraded. The rows below explain the possible reasons.";
 }
 
 reasons! {
@@ -171,8 +148,7 @@ reasons! {
         Blocked: "{behind}: upgrade all units to {installed} first",
         short: "{behind}" | "a member runs an older version",
         next: "upgrade all units to {installed} first",
-        meaning: "Members that run 3.4 would stop as soon as one member ran 3.6.",
-        remedy: "Set `channel=3.5/stable`, and wait until all units run 3.5.";
+        help: "Members that run 3.4 would stop as soon as one member ran 3.6.";
     MayLoseMembers {
         who: String = "etcd/0", version: String = "3.5.16", minor: Minor = "3.6", safe: Version = "3.5.26"
     }
@@ -180,72 +156,61 @@ reasons! {
             units to {safe} or later first",
         short: "etcd {version} can lose members in this upgrade",
         next: "upgrade to {safe} or later first",
-        meaning: "Before 3.5.26, etcd can omit members from the membership data that 3.6 relies on.",
-        remedy: "Upgrade all units to 3.5.26 or later first.";
+        help: "Before 3.5.26, etcd can omit members from the membership data that 3.6 relies on.";
     PreparedForDowngrade { older: Minor = "3.5" }
         Blocked: "the members are prepared for {older}: to upgrade them instead, run the downgrade action \
             with cancel=true on the leader",
         short: "the members are prepared for a downgrade to {older}",
-        meaning: "The `downgrade` action was run. The cluster will not adopt a newer version until the \
-            downgrade is canceled.",
-        remedy: "To cancel the downgrade, run the action given in the status. To complete it, set the older \
-            version.";
+        help: "The cluster will not adopt a newer version until the downgrade is canceled. To complete the downgrade \
+            instead, set the older version.";
     ServesV2 { minor: Minor = "3.6" }
         Blocked: "etcd {minor} does not start on v2 keys: migrate them to v3, delete them, set \
             enable_v2=false, then retry",
         short: "etcd {minor} does not start on v2 keys",
-        meaning: "This member still serves the v2 store, which was removed in etcd 3.6.",
-        remedy: "Follow the status.";
+        help: "";
     HasV2Keys { minor: Minor = "3.6", key: String }
         Blocked: "etcd {minor} does not start on v2 keys, and this unit's data contains some, such as {key}: \
             set enable_v2=true, migrate them to v3, delete them with their directories, set enable_v2=false, \
             then retry",
         short: "etcd {minor} does not start on this unit's v2 keys",
-        meaning: "The v2 store is disabled, but still contains keys.",
-        remedy: "Follow the status.";
+        help: "";
     ListedAsRemoved { name: String = "etcd2", minor: Minor = "3.6" }
         Blocked: "this unit's database lists {name} as removed, and etcd {minor} would remove it: set the \
             previous version again, replace that member's unit (juju add-unit, then juju remove-unit), then \
             retry",
         short: "etcd {minor} would wrongly remove a member",
-        meaning: "An earlier upgrade from 3.4 left a stale removal record in the database. etcd 3.5 ignores \
-            the record, but 3.6 would remove the named member from the cluster.",
-        remedy: "Follow the status. Set the previous version first, because no new unit can join until you \
-            do.";
+        help: "An earlier upgrade from 3.4 left a stale removal record in the database. etcd 3.5 ignores the record, \
+            but 3.6 would remove the named member from the cluster. Set the previous version first, because no new \
+            unit can join until you do.";
     LosesSetting {
         minor: Minor = "3.7", name: &'static str = "experimental-enable-lease-checkpoint",
         remedy: String = "replace it with feature-gates=LeaseCheckpoint=true"
     }
         Blocked: "etcd {minor} no longer has {name}: in etcd_settings, {remedy}",
         short: "etcd {minor} no longer has {name}" | "etcd {minor} lacks a setting in etcd_settings",
-        meaning: "The new version would silently ignore that setting.",
-        remedy: "Change [the setting](etcd-settings.md). The upgrade will then start automatically.";
+        help: "The new version would silently ignore that setting. Change [the setting](etcd-settings.md). The \
+            upgrade will then start automatically.";
     SnapUnknown { why: String }
         Blocked: "{why}: see snap list etcd on this unit",
         short: "the installed snap cannot be identified",
         next: "see snap list etcd on this unit",
-        meaning: "snapd does not report which channel the snap tracks.",
-        remedy: "Run `snap list etcd` on the unit.";
+        help: "";
     OfferUnknown { why: String = "cannot reach the snap store: …" }
         Blocked: "{why}; {AGAIN}",
         short: "{why}" | "the snap store's etcd version is unknown",
-        meaning: "The charm cannot find out which version of etcd the channel offers. etcd keeps running.",
-        remedy: "Check the network and the proxy settings. The charm retries at every `update-status`.";
+        help: "etcd keeps running. Check the network and the proxy settings.";
     BranchOfLatest { stay: Channel = "3.5/stable" }
         Blocked: "the store does not report the etcd version of a branch of latest: set channel={stay}",
         short: "the store reports no version for this branch",
         next: "set channel={stay}",
-        meaning: "This applies only to a branch of `latest`, such as `latest/edge/fix`. The charm cannot \
-            tell whether the upgrade would skip a minor version.",
-        remedy: "Set the channel given in the status.";
+        help: "This applies only to a branch of `latest`, such as `latest/edge/fix`. The charm cannot tell whether \
+            the upgrade would skip a minor version.";
     OfferUnreadable { error: String, stay: Channel = "3.5/stable" }
         Blocked: "{error}: set channel={stay}",
         short: "the snap store's etcd version is unreadable",
         next: "set channel={stay}",
-        meaning: "The version that the snap store reports cannot be parsed.",
-        remedy: "Set the channel given in the status.";
+        help: "The version that the snap store reports cannot be parsed.";
     OfferOfOtherMinor { version: Version = "3.7.3", stay: Channel = "3.5/stable" }
         Blocked: "the snap store has etcd {version} there: set channel={stay}",
-        meaning: "The channel offers a minor version of etcd that does not match the channel's name.",
-        remedy: "Set the channel given in the status.";
+        help: "";
 }

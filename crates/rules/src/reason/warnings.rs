@@ -15,90 +15,80 @@ reasons! {
         Active: "paused: {units}",
         short: "paused: several units",
         flags: ThreatensCluster | Planned,
-        meaning: "The other members are serving, but the cluster can tolerate fewer failures.",
-        remedy: "[Resume that unit](../how-to/reboot.md) when the work on its machine is done.";
+        help: "The other members are serving, but the cluster can tolerate fewer failures. [Resume that \
+            unit](../how-to/reboot.md) when the work on its machine is done.";
     InMaintenance { unit: String = "etcd/1" }
         Active: "{unit} is being defragmented",
         short: "a member is being defragmented",
         flags: Planned,
-        meaning: "That unit's member serves no requests during its defragmentation. With `defrag_window` or `defrag \
-            local=true`, clients use the other members meanwhile.",
-        remedy: "Wait. The warning clears at the first `update-status` after the defragmentation.";
+        help: "That unit's member serves no requests during its defragmentation. With `defrag_window` or `defrag \
+            local=true`, clients use the other members meanwhile. The warning clears at the first `update-status` \
+            after the defragmentation.";
     Crashing { count: u32 = "6", how: String = ", killed by SIGKILL, possibly because the machine ran out of memory", service: &'static str = "snap.etcd.etcd" }
         Active: "etcd has exited {count} times, most recently within the last hour{how}: see journalctl -u {service}",
         short: "etcd has exited {count} times",
         next: "see journalctl -u {service}",
         flags: ThreatensCluster,
-        meaning: "etcd is serving, but systemd has had to restart it repeatedly. The warning clears after an \
-            hour without an exit.",
-        remedy: "Find the cause in the log. If etcd was killed by SIGKILL, look for the OOM killer in \
-            `journalctl -k`, and add memory.";
+        help: "The warning clears after an hour without an exit. If etcd was killed by SIGKILL, look for the OOM \
+            killer in `journalctl -k`, and add memory.";
     DebugLogging
         Active: "debug logging writes stored values to the journal",
         flags: EndsByHook,
-        meaning: "At debug level, etcd logs the values that clients write, including Kubernetes Secrets. The \
-            debug bundle and the charm's log for COS omit them, but [the journal keeps them](../limits.md#access).",
-        remedy: "Set `debug=false`, and remove `log-level=debug` from `etcd_settings`, as soon as you can.";
+        help: "At debug level, etcd logs the values that clients write, including Kubernetes Secrets. The debug \
+            bundle and the charm's log for COS omit them, but [the journal keeps them](../limits.md#access). Set \
+            `debug=false`, and remove `log-level=debug` from `etcd_settings`, as soon as you can.";
     PlainHttp
         Active: "plain HTTP on 127.0.0.1:4001",
         flags: EndsByHook,
-        meaning: "etcd is healthy, but anyone who can log in to the machine can read and write all data.",
-        remedy: "Disable `bind_with_insecure_http` as soon as you can.";
+        help: "Anyone who can log in to the machine can read and write all data. Disable `bind_with_insecure_http` \
+            as soon as you can.";
     Filling { percent: u64 = "85" }
         Active: "database at {percent}% of its quota: raise quota_backend_bytes, or run the compact action \
             with physical=true and then defrag local=true",
         short: "database at {percent}% of its quota",
         next: "compact it, or raise quota_backend_bytes",
         flags: ThreatensCluster,
-        meaning: "etcd is healthy, but will reject writes when the database reaches 100% of its quota.",
-        remedy: "[Free space or raise the quota](../how-to/full-database.md).";
+        help: "etcd will reject writes when the database reaches 100% of its quota. [Free space or raise the \
+            quota](../how-to/full-database.md).";
     Fragmented { percent: u64 = "85" }
         Active: "database at {percent}% of its quota, much of it unused: run defrag local=true",
         short: "database at {percent}% of its quota",
         next: "run defrag local=true",
         flags: ThreatensCluster,
-        meaning: "etcd is healthy, but unused space in the database file counts toward the quota.",
-        remedy: "[Defragment the members](../how-to/full-database.md#defragment-automatically), and set \
-            `defrag_window`.";
+        help: "Unused space in the database file counts toward the quota. [Defragment the \
+            members](../how-to/full-database.md#defragment-automatically), and set `defrag_window`.";
     NoAutoCompaction
         Active: "set auto_compaction_retention=1h too, unless a client compacts, as Kubernetes does",
         short: "auto_compaction_retention is not set",
         flags: ThreatensCluster,
-        meaning: "This warning accompanies a warning about the quota. Unless old revisions are compacted, the \
-            database will fill up again.",
-        remedy: "Run the `checkup` action to see whether Kubernetes compacts the database. If it does not, \
-            set the option.";
+        help: "This warning accompanies a warning about the quota. Unless old revisions are compacted, the database \
+            will fill up again. Run the `checkup` action to see whether Kubernetes compacts the database. If it does \
+            not, set the option.";
     DiskFilling { left: String = "310 MiB", role: &'static str = "data" }
         Active: "only {left} free on etcd's {role} disk: delete files that are not etcd's, or enlarge it",
         short: "only {left} free on etcd's {role} disk",
         next: "delete other files, or enlarge it",
         flags: ThreatensCluster,
-        meaning: "etcd is healthy, but the disk's free space or free inodes are below [the \
-            reserve](alerts.md#etcddiskfilling). etcd will exit if it cannot create its next write-ahead log \
-            file.",
-        remedy: "Delete other files from the disk, run the `remove-old-data` action, or enlarge the disk.";
+        help: "The disk's free space or free inodes are below [the reserve](alerts.md#etcddiskfilling). etcd will \
+            exit if it cannot create its next write-ahead log file.";
     WalFillsDisk { left: String = "220 MiB", role: &'static str = "data", mib: u64 = "673" }
         Active: "only {left} free on etcd's {role} disk: lower snapshot_count to shrink the {mib} MiB WAL",
         short: "only {left} free on etcd's {role} disk",
         next: "lower snapshot_count to shrink the WAL",
         flags: ThreatensCluster,
-        meaning: "etcd is healthy, but its disk is filling, and its write-ahead log (WAL) is unusually large. \
-            etcd keeps every write in the log until its next raft snapshot.",
-        remedy: "[Lower `snapshot_count`](../how-to/slow-cluster.md#memory-and-the-write-ahead-log), or enlarge \
-            the disk. Never delete the log's files.";
+        help: "etcd keeps every write in the log until its next raft snapshot. [Lower \
+            `snapshot_count`](../how-to/slow-cluster.md#memory-and-the-write-ahead-log), or enlarge the disk. Never \
+            delete the log's files.";
     NotGrown { id: String = "data/0", why: String = "cannot grow the file system: …" }
         Active: "the added space of {id} is unused: {why}",
         short: "the added space of {id} is unused",
-        meaning: "etcd is healthy. The storage was enlarged, but `resize2fs` failed, as it does in most \
-            containers.",
-        remedy: "Fix the cause, or grow the file system from the container's host. The charm retries at \
-            every `update-status`.";
+        help: "The storage was enlarged, but `resize2fs` failed, as it does in most containers. Fix the cause, or \
+            grow the file system from the container's host.";
     Expiring { days: i64 = "12" }
         Active: "certificates expire in {days} days: check why their provider has not renewed them or its CA",
         short: "certificates expire in {days} days",
         next: "check the certificate provider",
-        meaning: "This unit's certificates are not being renewed, or their CA certificate expires soon.",
-        remedy: "Check the certificate provider, or [switch to another \
+        help: "Check the certificate provider, or [switch to another \
             CA](../how-to/certificates.md#switch-to-another-ca).";
     ClientExpiring {
         first: String = "alice expires on 2027-03-31",
@@ -107,99 +97,81 @@ reasons! {
         Active: "{finding}",
         short: "the client certificate of {first}" | "a named client's certificate needs renewal",
         flags: EndsByHook,
-        meaning: "A certificate from `package-client-credentials name=…` expires soon, or has expired within the \
-            last week. The charm cannot renew it, and etcd rejects the client after that date.",
-        remedy: "Run the command in the status and give the client its new credentials, or run `revoke-client` \
-            if the client is no longer in use.";
+        help: "A certificate from `package-client-credentials name=…` expires soon, or has expired within the last \
+            week. The charm cannot renew it, and etcd rejects the client after that date. Give the client its new \
+            credentials, or run `revoke-client` if the client is no longer in use.";
     RequestOpen { authority: String = "manual-tls-certificates", since: String = "2027-03-01" }
         Active: "{authority} has yet to sign a certificate request of {since}",
         short: "{authority} has yet to sign a certificate request" | "a certificate request is not signed yet",
         flags: EndsByHook,
-        meaning: "etcd is healthy. The certificate request was made on the date in the status. The current \
-            certificate stays in use until the new one is signed.",
-        remedy: "[Get the request signed](../how-to/certificates.md#renewal).";
+        help: "The current certificate stays in use until the new one is signed. [Get the request \
+            signed](../how-to/certificates.md#renewal).";
     CaRenewed { authority: String = "vault", until: String = "2027-03-14 09:30:00 UTC" }
         Active: "{authority} has a new CA, and new certificates wait until {until}: run package-client-credentials \
             again before then",
         short: "{authority} has a new CA, so clients need new credentials"
             | "clients need credentials for a new CA",
         flags: EndsByHook,
-        meaning: "etcd is healthy. This member keeps its old certificate for a grace period, because client \
-            credentials that were generated earlier trust only the old CA. New names in `extra_sans` are \
-            not added until the grace period ends.",
-        remedy: "[Distribute new client \
-            credentials](../how-to/certificates.md#when-the-provider-renews-its-ca). To end the grace \
-            period early, set `ca_change_delay=0`.";
+        help: "This member keeps its old certificate for a grace period, because client credentials that were \
+            generated earlier trust only the old CA. New names in `extra_sans` are not added until the grace period \
+            ends. [Distribute new client credentials](../how-to/certificates.md#when-the-provider-renews-its-ca). To \
+            end the grace period early, set `ca_change_delay=0`.";
     CaChange { progress: CaProgress = "Changing the CA: step 2 of 3: clients have until … to load their new certificates" }
         Active: "{progress}",
         short_from: progress.wait.short(),
         flags: Planned,
-        meaning: "The charm is replacing the CA of related applications' certificates, after a refresh from the Python \
-            charm or because that CA is due. The warning also follows a switch to `client_authority=relation`.",
-        remedy: "Before that time, restart any clients that read their certificate files only at startup.";
+        help: "The charm is replacing the CA of related applications' certificates, after a refresh from the Python \
+            charm or because that CA is due. The warning also follows a switch to `client_authority=relation`. \
+            Before that time, restart any clients that read their certificate files only at startup.";
     CaChanges { changes: String = "the server CA will be rotated on 2033-08-27" }
         Active: "{changes}: plan to restart clients and to generate new credentials for them",
         short: "{changes}" | "a CA will be rotated soon",
         flags: EndsByHook,
-        meaning: "etcd is healthy. The charm rotates its own CAs after six years and eight months, and \
-            shows this warning 90 days in advance. During the rotation, related applications get the time \
-            set in `ca_change_delay` to load their new files. Credentials from `package-client-credentials` \
-            get no grace period.",
-        remedy: "[Prepare for the rotation](alerts.md#etcdcachangecoming).";
+        help: "One of the charm's own CAs is due. Related applications will get `ca_change_delay` to load their new \
+            files, but credentials from `package-client-credentials` get no grace period. [Prepare for the \
+            rotation](alerts.md#etcdcachangecoming).";
     RequestRejected { who: String = "prometheus", endpoint: &'static str = "prometheus", reason: String }
         Active: "{who} rejected the {endpoint} request: {reason}",
         short: "{who} rejected the {endpoint} request" | "the {endpoint} request was rejected",
         flags: EndsByHook,
-        meaning: "etcd is healthy, but Prometheus rejected the scrape job or Grafana rejected the dashboard. \
-            The status includes the reason that the other charm gave.",
-        remedy: "Fix the cause given in the status.";
+        help: "";
     ClientCertificate { name: String = "my-app-db-7", why: String }
         Active: "client certificate for {name} cannot be used: {why}",
         short: "client certificate for {name} cannot be used" | "client certificate cannot be used",
         flags: EndsByHook,
-        meaning: "The certificate provider's response is unusable. The application keeps using another \
-            certificate, which works.",
-        remedy: "Fix the certificate provider.";
+        help: "The application keeps using another certificate, which works. Fix the certificate provider.";
     RelationUnread { unread: Unread = "relation db:7 cannot be read: permission denied; …" }
         Active: "{unread}",
         short_from: Short::new(format!("relation {} cannot be read", unread.relation)),
-        meaning: "Juju still lists the relation but returns no data for it, as happens after `juju \
-            remove-saas --force`. The application on that relation keeps what it already has, and all other \
-            applications are served as usual.",
-        remedy: "Run the command in the status. If Juju cannot find the relation, restart the machine's Juju \
-            agent.";
+        help: "Juju still lists the relation but returns no data for it, as happens after `juju remove-saas \
+            --force`. The application on that relation keeps what it already has, and all other applications are \
+            served as usual. If Juju cannot find the relation, restart the machine's Juju agent.";
     Healed { at: String }
         Active: "this unit's data was damaged and its member replaced at {at}: check the disk",
         short: "this unit's data was damaged and its member replaced",
         next: "check the disk",
         flags: EndsByHook,
-        meaning: "The write-ahead log or the database was damaged, and the unit has rejoined the cluster as \
-            a new member. The warning is shown for a day.",
-        remedy: "Check the disk. See [a member with damaged \
+        help: "The warning is shown for a day. See [a member with damaged \
             data](../how-to/replace-a-lost-machine.md#a-member-whose-data-is-damaged).";
     RollbackRecordDamaged
         Active: "etcd's last configuration change cannot be rolled back, because its record is damaged: check \
             the disk, then delete /var/lib/etcd-charm/config-change.json",
         short: "the record for rolling back the configuration is damaged",
-        meaning: "The file held the last working configuration. etcd is serving, so it does not need that \
-            configuration now. The next change of the configuration writes a new record.",
-        remedy: "Check the disk, and delete the file.";
+        help: "The file held the last working configuration. etcd is serving, so it does not need that configuration \
+            now. The next change of the configuration writes a new record.";
     WasFull { at: String = "2027-01-03 04:05 UTC" }
         Active: "database was full at {at}: see juju debug-log for the cause",
         flags: EndsByHook,
-        meaning: "etcd rejected writes with a NOSPACE alarm, and this unit freed space or disarmed the alarm. \
-            The warning is shown for a day.",
-        remedy: "[Find what filled the database](../how-to/full-database.md#automatic-recovery), or it may \
-            fill up again.";
+        help: "etcd rejected writes with a NOSPACE alarm, and this unit freed space or disarmed the alarm. The \
+            warning is shown for a day. [Find what filled the \
+            database](../how-to/full-database.md#automatic-recovery), or it may fill up again.";
     KeptCopies { mib: u64 = "3072", percent: u64 = "11" }
         Active: "copies of earlier data take {mib} MiB, {percent}% of the disk: run the remove-old-data \
             action",
         short: "copies of earlier data take {mib} MiB",
         next: "run the remove-old-data action",
-        meaning: "Old data that was moved aside when members were removed, restored or moved is still on the \
-            disk.",
-        remedy: "Run the `remove-old-data` action to list the old data, then run it with `confirm=true` to \
-            delete that data.";
+        help: "Old data that was moved aside when members were removed, restored or moved is still on the disk. Run \
+            the `remove-old-data` action to list the old data, then run it with `confirm=true` to delete that data.";
     DataStays {
         place: String = "/srv/etcd",
         why: String = "4835 MiB are needed in /var/snap/etcd/current, but only 210 MiB are free"
@@ -207,11 +179,10 @@ reasons! {
         Active: "etcd's data stays in {place}: {why}",
         short: "etcd's data stays in {place} for lack of disk space"
             | "etcd's data stays outside its default directory",
-        meaning: "etcd is healthy. Its data is outside the default directory. The charm does not move it \
-            back, because the disk of the default directory does not have enough free space for a database \
-            at its quota, the write-ahead log, and snapd's copy of both.",
-        remedy: "No action is needed. The charm will move the data once there is [enough free disk \
-            space](machines.md#free-disk-space) or storage is attached.";
+        help: "The charm does not move the data back, because the disk of the default directory does not have enough \
+            free space for a database at its quota, the write-ahead log, and snapd's copy of both. The charm will \
+            move the data once there is [enough free disk space](machines.md#free-disk-space) or storage is \
+            attached.";
     WritesLost {
         loss: String = "the cluster went back from revision 129 to 78, and has lost writes",
         check: String = "juju run etcd/leader restore revision=129 backup-id=… check=true --wait=30m"
@@ -219,76 +190,62 @@ reasons! {
         Active: "{loss}; to check a restore of them: {check}",
         short: "the cluster was reverted and lost writes",
         flags: ThreatensCluster,
-        meaning: "The backup store has later revisions than the cluster, although there was no restore or quorum \
-            recovery. The machines' disks or the etcd snap were probably reverted.",
-        remedy: "Run the command in the status, and then [restore](../how-to/restore.md) if you need the lost \
-            writes more than those made since. Otherwise restart all clients, which may have cached the lost \
-            writes. The warning ends after a day.";
+        help: "The backup store has later revisions than the cluster, although there was no restore or quorum \
+            recovery. The machines' disks or the etcd snap were probably reverted. Run the command in the status, \
+            and then [restore](../how-to/restore.md) if you need the lost writes more than those made since. \
+            Otherwise restart all clients, which may have cached the lost writes. The warning ends after a day.";
     Backups { trouble: BackupTrouble }
         Active: "backups: {trouble}",
         short_from: trouble.short().prefixed("backups: "),
         flags: ThreatensCluster,
-        meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up.",
-        remedy: "See [the warnings about backups](#warnings-about-backups).";
+        help: "See [the warnings about backups](#warnings-about-backups).";
     WindowSpent { option: String = "defrag_window" }
         Active: "{option} names no future time: correct or reset it",
         flags: EndsByHook,
-        meaning: "etcd is healthy, but every time in the option's schedule is in the past, so the scheduled \
-            task will never run.",
-        remedy: "Set a recurring schedule, or reset the option.";
+        help: "Set a recurring schedule, or reset the option.";
     OptionIgnored { option: &'static str = "channel", source: &'static str = "bin-source" }
         Active: "{option} has no effect with {source}: reset {option}",
         short: "{option} has no effect",
         next: "reset it",
         flags: EndsByHook,
-        meaning: "`channel`, `upgrade_window`, `snapd_refresh`, `snap_proxy` and `snap_proxy_url` apply only to a \
-            snap from the snap store. They do not upgrade or patch this unit's etcd.",
-        remedy: "Reset the option, and [install new releases yourself](../how-to/upgrade-etcd.md).";
+        help: "`channel`, `upgrade_window`, `snapd_refresh`, `snap_proxy` and `snap_proxy_url` apply only to a snap \
+            from the snap store. They do not upgrade or patch this unit's etcd. Reset the option, and [install new \
+            releases yourself](../how-to/upgrade-etcd.md).";
     LogLevelIgnored
         Active: "log-level in etcd_settings has no effect with debug=true: reset debug",
         short: "debug=true overrides log-level",
         next: "reset debug",
         flags: EndsByHook,
-        meaning: "etcd logs at debug level, although `etcd_settings` specifies another level.",
-        remedy: "Reset `debug` when you no longer need it.";
+        help: "";
     Untested { minor: Minor = "4.0" }
         Active: "this charm is not tested with etcd {minor}: refresh the charm",
         flags: EndsByHook,
-        meaning: "etcd is healthy, but its minor version is newer than any that this charm is tested with. The \
-            charm reads etcd's files for backups and repairs, and their format may have changed.",
-        remedy: "[Refresh the charm](../how-to/refresh.md). Until then, confirm your backups with the \
-            `verify-backup` action.";
+        help: "The charm reads etcd's files for backups and repairs, and their format may have changed. [Refresh the \
+            charm](../how-to/refresh.md). Until then, confirm your backups with the `verify-backup` action.";
     Access { trouble: AccessTrouble }
         Active: "access: {trouble}",
         short_from: trouble.short().prefixed("access: "),
-        meaning: "etcd is serving, but a change to [client access](../how-to/control-access.md) is not \
-            complete, or a request on `etcd-client` has not been granted.",
-        remedy: "See [the warnings about access](#warnings-about-access).";
+        help: "A change to [client access](../how-to/control-access.md) is not complete, or a request on \
+            `etcd-client` has not been granted. See [the warnings about access](#warnings-about-access).";
     Monitor { why: String }
         Active: "the service for the charm's metrics: {why}",
         short: "the service for the charm's metrics is not set up",
-        meaning: "etcd is healthy, but Prometheus or COS may not receive the metrics about backups and \
-            certificates.",
-        remedy: "Fix the cause. The charm retries at every `update-status`.";
+        help: "Prometheus or COS may not receive the metrics about backups and certificates.";
     NotDefragmented { why: String }
         Active: "not defragmented in defrag_window: {why}",
         short: "not defragmented in defrag_window",
-        meaning: "etcd is healthy, but this member's database keeps its unused space. The raft leader is \
-            not defragmented either, because it waits for all other members.",
-        remedy: "Fix the cause. The charm tries each member at most once per window. To retry sooner, run \
+        help: "This member's database keeps its unused space. The raft leader is not defragmented either, because it \
+            waits for all other members. The charm tries each member at most once per window. To retry sooner, run \
             `defrag local=true`. The warning lasts until the file is no longer fragmented.";
     NoNftables
         Active: "defrag_window will delay clients: install the nftables package",
-        meaning: "Without `nft`, the charm cannot keep clients away from this member while it is defragmented, \
-            so their requests wait or fail.",
-        remedy: "Run `juju exec --application etcd -- apt-get install -y nftables`. Its service does not need \
-            to be enabled.";
+        help: "Without `nft`, the charm cannot keep clients away from this member while it is defragmented, so their \
+            requests wait or fail. Run `juju exec --application etcd -- apt-get install -y nftables`. Its service \
+            does not need to be enabled.";
     OtherStarters { names: String = "watchdog.service" }
         Active: "etcd is also started by {names}: stop that service and delete its file in /etc/systemd/system, \
             or remove etcd from the file",
         short: "etcd is also started by {names}" | "etcd is also started by another service",
-        meaning: "Another systemd service starts etcd, even when a restore or an upgrade needs etcd to stay \
-            stopped.",
-        remedy: "Stop the service and delete its unit file, or remove etcd from that file. Disabling the service is \
-            not enough, because a timer or another service can still start it.";
+        help: "Another systemd service starts etcd, even when a restore or an upgrade needs etcd to stay stopped. \
+            Disabling the service is not enough, because a timer or another service can still start it.";
 }
