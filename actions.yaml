@@ -5,15 +5,8 @@ health:
     full status, and `diagnosis` has the current problem if the last hook did not report it. The last result,
     `what-was-found`, repeats the problems and warnings.
 
-    For each member, it shows the ID, name and URLs, whether the member is healthy (and if not, why), whether it is the
-    raft leader or a learner, and its database size and version. It also shows alarms, known problems in the etcd
-    version (`advice`), and the number of days until the first certificate or CA in use expires.
-
-    It reports each member's disk sync latency, memory, watchers and uptime, and its leader changes and slow syncs since
-    it started. For this unit, it reports the free disk space, the size of the write-ahead log, the copies of old data
-    and, with `bin-source`, any systemd sandbox settings that the machine does not support. It warns about slow disks,
-    frequent elections, low disk space, broken links between members, and named client certificates that expire soon.
-    `clients` has the connections that this unit's member has recently rejected, its open files and the number of leases.
+    The other results describe each member, the alarms, the certificates, the backups, this unit's disk, the clients that
+    its member has rejected (`clients`), and known problems in the etcd version (`advice`).
   params: {}
   additionalProperties: false
 snapshot:

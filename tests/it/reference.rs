@@ -43,23 +43,59 @@ fn actions_are_those_of_actions_yaml() {
                     [PARAMETER=VALUE…]`. If it fails, it says why and what to do, but `juju run` still exits with \
                     0: see [actions in scripts](../how-to/automate.md#run-an-action).\n"
         .to_owned();
+    let shared = shared_parameters(&actions);
+    page += "\nSeveral actions share these parameters:\n";
+    page += &parameter_table(&shared);
     for (name, action) in &actions {
-        let _ = writeln!(page, "\n## {name}\n\n{}", cell(action));
-        let parameters = action["params"].as_object().cloned().unwrap_or_default();
-        if !parameters.is_empty() {
-            page += "\n| parameter | type | default | meaning |\n| --- | --- | --- | --- |\n";
+        let description = cell(action);
+        let _ = writeln!(page, "\n## {name}\n\n{description}");
+        if description.starts_with("An alias of ") {
+            continue;
         }
-        for (name, parameter) in &parameters {
-            let _ = writeln!(
-                page,
-                "| `{name}` | {} | {} | {} |",
-                kind(parameter),
-                default(parameter),
-                cell(parameter)
-            );
+        let (common, own): (Parameters, Parameters) =
+            parameters(action).into_iter().partition(|parameter| shared.contains(parameter));
+        if !own.is_empty() {
+            page += &parameter_table(&own);
+        }
+        if !common.is_empty() {
+            let names = Vec::from_iter(common.iter().map(|(name, _)| format!("`{name}`")));
+            let _ = writeln!(page, "\n[Shared parameters](#actions): {}.", names.join(", "));
         }
     }
     check("actions.md", &page);
+}
+
+type Parameters = Vec<(String, Value)>;
+
+fn parameters(action: &Value) -> Parameters {
+    action["params"].as_object().cloned().unwrap_or_default().into_iter().collect()
+}
+
+/// The parameters that at least three actions declare with the same words.
+fn shared_parameters(actions: &Map<String, Value>) -> Parameters {
+    let all = Parameters::from_iter(actions.values().flat_map(parameters));
+    let mut shared = Parameters::new();
+    for parameter in &all {
+        let uses = all.iter().filter(|other| *other == parameter).count();
+        if uses >= 3 && !shared.contains(parameter) {
+            shared.push(parameter.clone());
+        }
+    }
+    shared
+}
+
+fn parameter_table(parameters: &Parameters) -> String {
+    let mut table = "\n| parameter | type | default | meaning |\n| --- | --- | --- | --- |\n".to_owned();
+    for (name, parameter) in parameters {
+        let _ = writeln!(
+            table,
+            "| `{name}` | {} | {} | {} |",
+            kind(parameter),
+            default(parameter),
+            cell(parameter)
+        );
+    }
+    table
 }
 
 fn kind(parameter: &Value) -> String {
