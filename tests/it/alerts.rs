@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use regex_lite::Regex;
 use serde_json::{Value, json};
 
 use crate::sim::{given, run_script};
@@ -172,12 +173,18 @@ fn every_rule_fires_and_stays_silent_under_promtool() {
 
 #[test]
 fn the_runbook_has_one_entry_for_each_rule_with_its_severity_and_a_command() {
-    let entry = |text: &str| {
-        let (name, body) = text.split_once("\n\n").unwrap();
-        assert!(body.contains("`juju"), "{name} names no command");
-        (name.to_owned(), body.split(' ').next().unwrap().to_lowercase())
-    };
-    assert_eq!(RUNBOOK.split("\n### ").skip(1).map(entry).collect::<Vec<_>>(), rules());
+    let severity = Regex::new(r"(?i)\b(warning|critical)\s+after\b").unwrap();
+    let mut documented = Vec::new();
+    // A warning and its critical alert share an entry, which has both headings and gives their severities in order.
+    for entry in RUNBOOK.split("\n\n### ").skip(1) {
+        let (headings, body) = entry.split_once("\n\n").unwrap();
+        assert!(body.contains("`juju"), "{headings} names no command");
+        let mut severities = severity.captures_iter(body).map(|found| found[1].to_lowercase());
+        for name in headings.split("\n### ") {
+            documented.push((name.to_owned(), severities.next().unwrap_or_default()));
+        }
+    }
+    assert_eq!(documented, rules());
 }
 
 mod long {
