@@ -13,6 +13,9 @@ use crate::sim::Model;
 /// Time for an election to end, or for a service to notice the incident.
 const SETTLE: Duration = Duration::from_secs(150);
 
+/// Begins the table of members, which is compared only if the example shows it.
+const TABLE: &str = "\nUnit ";
+
 /// What differs between runs, in addition to what [`masked`] hides.
 const VARYING: &[(&str, &str)] = &[
     (r"\betcd/?\d+", "<unit>"),
@@ -30,12 +33,17 @@ pub fn assert_as_documented(model: &Model, unit: &str, heading: &str) {
     let path = format!("{}/docs/reference/incidents.md", crate::PROJECT);
     let deadline = Instant::now() + SETTLE;
     loop {
-        let seen = screen(model, unit);
+        let mut seen = screen(model, unit);
         // Other tests may write their own sections at the same time.
         let lock = fs::File::open(&path).unwrap();
         lock.lock().unwrap();
         let mut page = fs::read_to_string(&path).unwrap();
         let example = example_in(&page, heading);
+        if !page[example.clone()].contains(TABLE)
+            && let Some(table) = seen.find(TABLE)
+        {
+            seen.truncate(table + 1);
+        }
         if comparable(&page[example.clone()]) == comparable(&seen) {
             return;
         }
