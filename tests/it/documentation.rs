@@ -53,7 +53,8 @@ readings! {
         "docs/how-to/automate.md",
         "docs/how-to/back-up.md",
         "docs/how-to/undo-a-mistake.md",
-        "docs/how-to/restore.md"
+        "docs/how-to/restore.md",
+        "docs/reference/etcd-backupctl.md"
     ],
     how_to_with_one_unit: [
         "docs/how-to/kubernetes.md",
@@ -110,8 +111,8 @@ const NOT_RUN: &[(&str, &str)] = &[
 /// juju-sim deploys no bundles, so the bundle may say only what the page's commands have tried.
 #[test]
 fn the_bundle_has_the_options_and_relations_of_its_page() {
-    let (commands, rest) = include_str!("../../docs/how-to/deploy.md").split_once("```yaml").unwrap();
-    let bundle: Value = yaml_serde::from_str(rest.split_once("```").unwrap().0).unwrap();
+    let commands = include_str!("../../docs/how-to/deploy.md");
+    let bundle: Value = yaml_serde::from_str(include_str!("../../docs/how-to/bundle.yaml")).unwrap();
     for application in bundle["applications"].as_object().unwrap().values() {
         for (name, value) in application["options"].as_object().into_iter().flatten() {
             let setting = format!("{name}={}", value.as_str().unwrap().replace("YOUR-PUBLIC-KEY", ""));
