@@ -147,8 +147,18 @@ fn a_scenario_that_is_killed_counts_as_failed() {
     let machine = Machine::with(&[]);
     let copy = machine.0.path().display();
     assert!(machine.run(&format!("cp -r scripts {copy}")).is_success);
-    let rows = "a::ends\tSTARTED\na::hangs\tSTARTED\na::hangs\t7\t0\na::hangs\tSTARTED\na::ends\t100\t0\n";
-    let runner = format!("#!/bin/sh\nprintf '{rows}' >>\"$TEST_RESULTS\"\nexit 100\n");
+    let report = r#"<testsuites>
+        <testcase name="a::ends" classname="charm-tests::it"/>
+        <testcase name="a::hangs" classname="charm-tests::it"><failure type="test timeout"/></testcase>
+        <testcase name="a_unit_test" classname="etcd-charm-rules"><failure type="test failure"/></testcase>
+        </testsuites>"#;
+    let runner = format!(
+        "#!/bin/sh
+        printf 'a::hangs\t7\t0\na::ends\t100\t0\n' >>\"$TEST_RESULTS\"
+        mkdir -p target/nextest/faults
+        echo '{report}' >target/nextest/faults/junit.xml
+        exit 100"
+    );
     fs::write(machine.0.path().join("scripts/test"), runner).unwrap();
 
     let ended = machine.run(&format!("{copy}/scripts/scenarios scenario faults"));

@@ -45,7 +45,7 @@ impl Model {
 
     fn create(kind: Kind, snaps: PathBuf, search_path: Option<String>) -> Model {
         let home = tempfile::Builder::new().prefix("juju-sim-").tempdir().unwrap();
-        let model = Model { home, kind, snaps, search_path, ledger: Ledger::start() };
+        let model = Model { home, kind, snaps, search_path, ledger: Ledger::default() };
         model.run(&["add-model", "default"]);
         // The regular check would come at a moment that the load decides, and could hide a unit that is stuck.
         model.run(&["model-config", "update-status-hook-interval=60m"]);

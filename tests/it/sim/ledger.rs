@@ -14,8 +14,6 @@ const LOOKS: [&str; 7] = ["status", "debug-log", "show-unit", "ssh", "scp", "exe
 /// What one model collects for its row.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    /// The name of the test.
-    scenario: String,
     /// How often a unit needed manual help (`resolved`).
     hands: AtomicU32,
     times: Mutex<Times>,
@@ -32,15 +30,6 @@ struct Times {
 }
 
 impl Ledger {
-    /// Records that a model exists. A test that is killed at its timeout writes no result, so `scripts/scenarios`
-    /// counts a model that was started and has no result as failed.
-    pub fn start() -> Ledger {
-        let scenario = std::thread::current().name().unwrap_or_default().to_owned();
-        let ledger = Ledger { scenario, ..Ledger::default() };
-        ledger.append(|| "STARTED".to_owned());
-        ledger
-    }
-
     fn times(&self) -> std::sync::MutexGuard<'_, Times> {
         self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -84,19 +73,16 @@ impl Ledger {
         self.note_writes(Writes { acknowledged, lost: 0, gap_ms: None });
     }
 
-    /// Records the model's result. The row of a failed test says so.
+    /// Adds a row to the table of a long run, if there is one. A failed test gets its row from `scripts/scenarios`,
+    /// because a test that is killed at its timeout cannot write one.
     pub fn write_row(&self, failed_hooks: impl FnOnce() -> FailedHooks) {
-        if std::thread::panicking() {
-            self.append(|| "FAILED".to_owned());
-        } else {
-            self.append(|| self.cells(&failed_hooks()).join("\t"));
-        }
-    }
-
-    /// Adds a row to the table of a long run, if there is one.
-    fn append(&self, cells: impl FnOnce() -> String) {
         let Some(path) = std::env::var_os("TEST_RESULTS") else { return };
-        add_to_table(path.as_ref(), &format!("{}\t{}\n", self.scenario, cells()));
+        if std::thread::panicking() {
+            return;
+        }
+        let name = std::thread::current().name().unwrap_or_default().to_owned();
+        let cells = self.cells(&failed_hooks()).join("\t");
+        add_to_table(path.as_ref(), &format!("{name}\t{cells}\n"));
     }
 
     fn cells(&self, failed: &FailedHooks) -> [String; 7] {
