@@ -47,9 +47,8 @@ fn actions_are_those_of_actions_yaml() {
     page += "\nSeveral actions share these parameters:\n";
     page += &parameter_table(&shared);
     for (name, action) in &actions {
-        let description = cell(action);
-        let _ = writeln!(page, "\n## {name}\n\n{description}");
-        if description.starts_with("An alias of ") {
+        let _ = writeln!(page, "\n## {name}\n\n{}", cell(action));
+        if is_alias(action) {
             continue;
         }
         let (common, own): (Parameters, Parameters) =
@@ -71,9 +70,14 @@ fn parameters(action: &Value) -> Parameters {
     action["params"].as_object().cloned().unwrap_or_default().into_iter().collect()
 }
 
-/// The parameters that at least three actions declare with the same words.
+fn is_alias(action: &Value) -> bool {
+    cell(action).starts_with("An alias of ")
+}
+
+/// The parameters that at least three actions declare with the same words. Aliases do not count.
 fn shared_parameters(actions: &Map<String, Value>) -> Parameters {
-    let all = Parameters::from_iter(actions.values().flat_map(parameters));
+    let originals = actions.values().filter(|action| !is_alias(action));
+    let all = Parameters::from_iter(originals.flat_map(parameters));
     let mut shared = Parameters::new();
     for parameter in &all {
         let uses = all.iter().filter(|other| *other == parameter).count();

@@ -77,6 +77,7 @@ reasons! {
         Active: "changes that were not uploaded wait in {WAITING} for a new backup store, until {until}",
         short: "changes that were not uploaded need a store",
         next: "configure one by {until}",
-        help: "The charm will delete the changes on that date. To keep the changes, configure a backup store before \
-            that date. If you do not need them, you can delete the directory now.";
+        help: "The store was removed before these changes were uploaded. The charm will delete them on that date. To \
+            keep the changes, configure a backup store before then. If you do not need them, you can delete the \
+            directory now.";
 }

@@ -34,7 +34,7 @@ reasons! {
         short: "Waiting for {unit}, which was to start the cluster and is being removed"
             | "Waiting for {unit}, which is being removed",
         help: "The named unit may already have started a cluster, so no other unit will start one until that unit \
-            has been removed.";
+            has been removed. If its machine is lost, run the command in the status.";
     AwaitsTurn { who: String = "etcd/1" }
         Waiting: "Joining: waiting until {who} has joined",
         help: "Units join one at a time. If the status shows an address, as in `etcd/4 (10.0.0.9)`, that unit has \
@@ -105,7 +105,7 @@ reasons! {
         Blocked: "{who} {why} and being removed; {remedy}",
         short: "{who} is unhealthy and being removed" | "A member is unhealthy and being removed",
         help: "The named unit cannot remove its own member. The leader will remove the member once the other members \
-            have a quorum without it.";
+            have a quorum without it. If its machine is lost, run the command in the status.";
     Left
         Maintenance: "Left the cluster",
         help: "";

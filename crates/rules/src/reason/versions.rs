@@ -16,8 +16,8 @@ reasons! {
             version at a time: {how}",
         short: "etcd {version} serves as before, but options and new certificates need 3.4",
         next: "{how}",
-        help: "The member keeps the configuration and certificates from that charm. [Upgrade all units to \
-            3.4](../how-to/refresh.md#from-etcd-31-32-or-33).";
+        help: "The member keeps the configuration and certificates from the Python charm. [Upgrade all units \
+            to 3.4](../how-to/refresh.md#from-etcd-31-32-or-33).";
     AwaitsOutdated { who: String = "etcd/1", version: Version = "3.3.15" }
         Waiting: "Waiting until {who} is upgraded from etcd {version}: see its status",
         help: "Until all members run 3.4, no member is reconfigured and no unit can join.";

@@ -76,7 +76,7 @@ reasons! {
         short: "only {left} free on etcd's {role} disk",
         next: "lower snapshot_count to shrink the WAL",
         flags: ThreatensCluster,
-        help: "etcd keeps every write in the log until its next raft snapshot. [Lower \
+        help: "etcd keeps every write in the write-ahead log until its next raft snapshot. [Lower \
             `snapshot_count`](../how-to/slow-cluster.md#memory-and-the-write-ahead-log), or enlarge the disk. Never \
             delete the log's files.";
     NotGrown { id: String = "data/0", why: String = "cannot grow the file system: …" }
@@ -98,8 +98,8 @@ reasons! {
         short: "the client certificate of {first}" | "a named client's certificate needs renewal",
         flags: EndsByHook,
         help: "A certificate from `package-client-credentials name=…` expires soon, or has expired within the last \
-            week. The charm cannot renew it, and etcd rejects the client after that date. Give the client its new \
-            credentials, or run `revoke-client` if the client is no longer in use.";
+            week. The charm cannot renew it, and etcd rejects the client after that date. Run the command in the \
+            status and give the client its new credentials, or run `revoke-client` if the client is no longer in use.";
     RequestOpen { authority: String = "manual-tls-certificates", since: String = "2027-03-01" }
         Active: "{authority} has yet to sign a certificate request of {since}",
         short: "{authority} has yet to sign a certificate request" | "a certificate request is not signed yet",
@@ -121,15 +121,15 @@ reasons! {
         short_from: progress.wait.short(),
         flags: Planned,
         help: "The charm is replacing the CA of related applications' certificates, after a refresh from the Python \
-            charm or because that CA is due. The warning also follows a switch to `client_authority=relation`. \
-            Before that time, restart any clients that read their certificate files only at startup.";
+            charm or because that CA has reached its rotation date. The warning also follows a switch to \
+            `client_authority=relation`. Before that time, restart any clients that read their certificate files only at startup.";
     CaChanges { changes: String = "the server CA will be rotated on 2033-08-27" }
         Active: "{changes}: plan to restart clients and to generate new credentials for them",
         short: "{changes}" | "a CA will be rotated soon",
         flags: EndsByHook,
-        help: "One of the charm's own CAs is due. Related applications will get `ca_change_delay` to load their new \
-            files, but credentials from `package-client-credentials` get no grace period. [Prepare for the \
-            rotation](alerts.md#etcdcachangecoming).";
+        help: "One of the charm's own CAs will be rotated within 90 days. Related applications will get \
+            `ca_change_delay` to load their new files, but credentials from `package-client-credentials` get no \
+            grace period. [Prepare for the rotation](alerts.md#etcdcachangecoming).";
     RequestRejected { who: String = "prometheus", endpoint: &'static str = "prometheus", reason: String }
         Active: "{who} rejected the {endpoint} request: {reason}",
         short: "{who} rejected the {endpoint} request" | "the {endpoint} request was rejected",
@@ -145,7 +145,8 @@ reasons! {
         short_from: Short::new(format!("relation {} cannot be read", unread.relation)),
         help: "Juju still lists the relation but returns no data for it, as happens after `juju remove-saas \
             --force`. The application on that relation keeps what it already has, and all other applications are \
-            served as usual. If Juju cannot find the relation, restart the machine's Juju agent.";
+            served as usual. If the command in the status cannot find the relation, restart the machine's Juju \
+            agent.";
     Healed { at: String }
         Active: "this unit's data was damaged and its member replaced at {at}: check the disk",
         short: "this unit's data was damaged and its member replaced",
@@ -179,10 +180,9 @@ reasons! {
         Active: "etcd's data stays in {place}: {why}",
         short: "etcd's data stays in {place} for lack of disk space"
             | "etcd's data stays outside its default directory",
-        help: "The charm does not move the data back, because the disk of the default directory does not have enough \
-            free space for a database at its quota, the write-ahead log, and snapd's copy of both. The charm will \
-            move the data once there is [enough free disk space](machines.md#free-disk-space) or storage is \
-            attached.";
+        help: "No action is needed. The disk of the default directory does not have enough free space for a \
+            database at its quota, the write-ahead log, and snapd's copy of both. The charm will move the data back \
+            once there is [enough free disk space](machines.md#free-disk-space) or storage is attached.";
     WritesLost {
         loss: String = "the cluster went back from revision 129 to 78, and has lost writes",
         check: String = "juju run etcd/leader restore revision=129 backup-id=… check=true --wait=30m"
