@@ -19,7 +19,7 @@ UNITS = ["etcd/0", "etcd/1", "etcd/2"]
 def documented_wait():
     page = pathlib.Path(__file__).parents[2] / "docs/how-to/automate.md"
     source = page.read_text().split("```python\n")[1].split("```")[0]
-    names = {"jubilant": jubilant}
+    names = {}
     exec(source, names)
     return names["wait"]
 
