@@ -128,6 +128,10 @@ impl HookLoop {
         if self.steps_done >= STEPS_MAX {
             return Err(TooManySteps(step.to_string()));
         }
+        if step.kind() == StepKind::AddLearner {
+            let members = w.members().unwrap_or_default().iter().map(|member| member.id);
+            self.attempts.compared_before_join.extend(members.filter(|member| w.is_healthy(*member)));
+        }
         Ok(Directive::Perform(step))
     }
 

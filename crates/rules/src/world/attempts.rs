@@ -21,6 +21,8 @@ pub struct Attempts {
     pub download_fault: Option<DownloadFault>,
     /// The difference that a comparison has found in this run. etcd cannot record it under an alarm.
     pub finding: Option<Divergence>,
+    /// The members that were healthy at an attempt to add this unit's learner, and so were compared before it.
+    pub compared_before_join: BTreeSet<MemberId>,
     /// Refused only temporarily the last time they were tried.
     pub refused: BTreeSet<StepKind>,
     /// How long this run has lasted, in seconds. Juju's answers date from its start.

@@ -41,7 +41,11 @@ impl Planned {
         match self {
             Planned::Stop => true,
             // etcd refuses a learner for several seconds after another one, and the step is retried meanwhile.
-            Planned::Join => !w.attempts.refused(StepKind::AddLearner),
+            // A retry repeats the comparison only for a voter that has returned, which may now be the raft leader.
+            Planned::Join => {
+                let has_returned = |id| w.is_healthy(id) && !w.attempts.compared_before_join.contains(&id);
+                !w.attempts.refused(StepKind::AddLearner) || voters.iter().any(|voter| has_returned(voter.id))
+            }
             // Once there is a finding, the rules decide by it.
             Planned::Leave => w.etcd.divergence.is_none() && voters.iter().any(|voter| !w.is_leaving(voter)),
         }

@@ -68,7 +68,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             divergence, fragmented, maintained_by, users, contacts, links, raft_leader, full_database,
             restart_holders,
         }),
-        texts!(&w.attempts => Attempts { done, download_fault, failed, finding, is_store_unreachable, refused, run_age_s, silent }),
+        texts!(&w.attempts => Attempts { compared_before_join, done, download_fault, failed, finding, is_store_unreachable, refused, run_age_s, silent }),
     ]
     .concat()
 }

@@ -218,6 +218,14 @@ fn the_advised_pauses_work_after_the_operator_has_paused_a_sound_member() {
     assert_eq!(play(5, &[&diverged[..], &rest].concat()), Ok(()));
 }
 
+/// etcd refuses the learner while the diverged member is down, and the same hook retries after its return.
+#[test]
+fn a_member_that_returns_during_a_join_is_compared_before_the_join_continues() {
+    use Op::*;
+    let refused = [Diverge(0, Difference::ChangedValue), SwitchOff(0), AddUnit, Compact(1), Advance(3)];
+    assert_eq!(play(3, &[&refused[..], &[SwitchOn(0), Settle, Compare(0)]].concat()), Ok(()));
+}
+
 #[test]
 fn a_finding_is_shown_without_a_quorum() {
     use Op::*;
