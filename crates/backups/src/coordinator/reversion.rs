@@ -58,7 +58,8 @@ impl Coordinator {
         {
             self.saved.reversion = Some(found);
         }
-        self.saved.reversion = self.saved.reversion.and_then(|known| self.updated_reversion(known, source));
+        self.saved.reversion =
+            self.saved.reversion.and_then(|known| self.updated_reversion(known, source, answer));
     }
 
     fn find_reversion(&self, answer: Answer) -> Option<Reversion> {
@@ -80,7 +81,7 @@ impl Coordinator {
     }
 
     /// `None` if the cluster has the lost history after all, because only this unit's member had lacked it.
-    fn updated_reversion(&self, mut known: Reversion, source: &Source) -> Option<Reversion> {
+    fn updated_reversion(&self, mut known: Reversion, source: &Source, answer: Answer) -> Option<Reversion> {
         let Some(newest) = history::newest(source) else { return Some(known) };
         let has_lost_end = newest.has(known.timeline, known.end.revision);
         if has_lost_end && self.view().is_some_and(|view| view.lineage == Some(Lineage::Proved)) {
@@ -93,9 +94,11 @@ impl Coordinator {
         }
         // Several units may each have begun a timeline, and a restore considers all that share the backup.
         known.is_revision_reused |= known.target().histories(source).iter().any(|history| {
+            // Listings can miss segments that arrive late, but the member shows how far a timeline may reach.
+            let reach = history.timeline.highest().max(answer.revision);
             history.id() > known.timeline
                 && !history.has(known.timeline, known.end.revision)
-                && history.timeline.highest() >= known.end.revision
+                && reach >= known.end.revision
         });
         Some(known)
     }

@@ -216,6 +216,24 @@ fn the_advised_restore_avoids_every_timeline_that_has_reused_the_lost_revision()
     assert_true(THREE_UNITS, &[&before[..], &[SetBack(5, 2), Calm]].concat());
 }
 
+/// One unit records the reverted cluster while it cannot reach the store, and uploads that timeline minutes later.
+#[test]
+fn the_advised_restore_avoids_a_timeline_that_reaches_the_store_late() {
+    let deployment = Deployment { keep: 4, window: 10 * MINUTE, stores: 1, ..THREE_UNITS };
+    let reverted = [busy(20), Link(1, Hangs), CopyDisks, busy(45), RevertDisks(7), busy(45)];
+    let later = [HugeWrite, Pass { ticks: 45, busy: 5 }, Calm];
+    assert_true(deployment, &[&reverted[..], &later].concat());
+}
+
+/// A lagging recorder dates the last lost writes after the revert, so their time would select the new history.
+#[test]
+fn the_advised_restore_returns_the_lost_writes_that_a_lagging_member_recorded() {
+    let few_writes = |ticks| Pass { ticks, busy: 1 };
+    let before = [few_writes(10), few_writes(10), busy(10), few_writes(45), few_writes(45), few_writes(45)];
+    let deployment = Deployment { keep: 2, window: MINUTE, stores: 1, ..THREE_UNITS };
+    assert_true(deployment, &[&before[..], &[Lag(0), busy(44), SetBack(8, 2), Calm]].concat());
+}
+
 #[test]
 fn the_advised_restore_returns_the_lost_writes_if_a_clock_dated_them_after_the_revert() {
     let after = |later: &[Fault]| {
