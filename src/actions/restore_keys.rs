@@ -126,7 +126,14 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         let depth = log_range::depth_around(provenance.plan.full.id);
         listing::update(&opened.store, &mut provenance.source, depth).await.context("nothing was changed")?;
         if is_own_log && opened.settings.has_log() {
-            listing::await_revision(&opened.store, &mut provenance.source, begun, depth).await?;
+            listing::await_revision(
+                &opened.store,
+                &mut provenance.source,
+                begun,
+                depth,
+                listing::CATCHING_UP,
+            )
+            .await?;
         }
         let except = Target::prefixes(&given.except);
         let request = Request {

@@ -334,6 +334,7 @@ async fn given_up(
                 &mut source,
                 living.revision,
                 Depth::since_revision(plan.revision),
+                listing::CATCHING_UP,
             )
             .await?;
         }
@@ -389,7 +390,7 @@ async fn living(
         Until::Backup => None,
     };
     if let Some(wanted) = wanted.filter(|_| settings.has_log()) {
-        listing::await_revision(store, source, wanted, depth).await?;
+        listing::await_revision(store, source, wanted, depth, listing::CATCHING_UP).await?;
     }
     let needs_proof = matches!(until, Until::Time(_) | Until::End) || source.highest_revision() == revision;
     let is_proved = match confirmed.filter(|_| needs_proof) {

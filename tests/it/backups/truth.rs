@@ -155,6 +155,17 @@ fn a_drill_passes_after_a_compaction_and_beside_foreign_files(model: &Model) {
     assert!(!text(&model.run_action(UNIT, &["list-backups"])["output"]).contains("not shown"));
 }
 
+/// The change log stands still for this long when one unit takes over from another.
+fn a_drill_waits_for_a_log_that_is_interrupted_for_half_a_minute(model: &Model) {
+    model.shell(
+        UNIT,
+        r#"service=$(systemctl show -p MainPID --value etcd-backup); kill -STOP "$service"
+        setsid sh -c "sleep 30; kill -CONT $service" </dev/null >/dev/null 2>&1 &"#,
+    );
+    put(model, "interrupted yes");
+    assert_eq!(model.run_action(UNIT, &["verify-backup"])["drill"]["outcome"], "passed");
+}
+
 fn a_full_backup_follows_a_revision_that_is_too_large(model: &Model) {
     let line = "for n in $(seq 200); do etcdctl put large/$n$(printf %0130000d 0) x; done >/dev/null";
     model.shell(UNIT, &format!("bash -lc '{line}'"));
@@ -428,6 +439,7 @@ mod long {
         a_missing_revision_is_a_hole(&model);
         two_histories_are_never_mixed(&model);
         a_drill_passes_after_a_compaction_and_beside_foreign_files(&model);
+        a_drill_waits_for_a_log_that_is_interrupted_for_half_a_minute(&model);
         a_full_backup_follows_a_revision_that_is_too_large(&model);
         a_full_backup_follows_a_change_of_users(&model);
         a_tier_keeps_the_first_backup_of_its_period(&model);

@@ -3,6 +3,8 @@
 //!
 //! Invariant: a drill fails only if the backups are at fault. If anything else keeps it from its end, it has no result.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Error, Result, anyhow, bail, ensure};
 use etcd_charm_ports::etcd::{self, Hash};
 use etcd_charm_rules::world::comparison::{Comparison, Verdict};
@@ -19,6 +21,9 @@ use crate::restore::rebuild::{Rebuild, is_unsound};
 use crate::service::state_file;
 use crate::undo::keys::selection::Selection;
 use crate::{comparison, member, room};
+
+/// How long a drill waits for the change log. If the recording unit has just left, another one must first take over.
+const LOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A drill that has come to a result.
 pub struct Drilled {
@@ -58,7 +63,7 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
     rebuild.progress.say(format!("waiting until the backup store has revision {}", wanted.revision));
     let depth = Depth::since_revision(wanted.revision);
     let mut source = listing::source(store, &settings.source, depth).await?;
-    listing::await_revision(store, &mut source, wanted.revision, depth).await?;
+    listing::await_revision(store, &mut source, wanted.revision, depth, LOG_TIMEOUT).await?;
     let lineage = member::lineage(client, &source, settings, u32::MAX).await?;
     let newest = if lineage == Lineage::Foreign { None } else { history::newest(&source) };
     let newest = newest.context("the cluster's current history has no backup yet")?;

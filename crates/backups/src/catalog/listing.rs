@@ -18,8 +18,8 @@ use crate::store::{Missing, Store, is_refusal};
 
 /// The most bytes that are read of a manifest; enough for the most recipients that the option accepts.
 const MANIFEST_MAX: u64 = 64 << 10;
-/// A working change log has every revision within this time.
-const CATCHING_UP: Duration = Duration::from_secs(20);
+/// A unit that records the change log has every revision in the store within this time.
+pub const CATCHING_UP: Duration = Duration::from_secs(20);
 /// How many timelines are listed, or manifests read, at a time.
 const AT_ONCE: usize = 8;
 /// After how many requests the segments of a folded source are merged.
@@ -96,12 +96,17 @@ pub(crate) async fn poll(store: &impl Folders, source: &mut Source, scope: Scope
     update(store, source, known.map_or(Depth::LATEST, Depth::since_revision)).await
 }
 
-/// Lists again until the newest history can be restored up to this revision, or a working change log would have got
-/// there. Running out of time is no error.
-pub async fn await_revision(store: &Store, source: &mut Source, revision: i64, depth: Depth) -> Result<()> {
+/// Lists again until the newest history can be restored up to this revision. Running out of time is no error.
+pub async fn await_revision(
+    store: &Store,
+    source: &mut Source,
+    revision: i64,
+    depth: Depth,
+    timeout: Duration,
+) -> Result<()> {
     let since = Instant::now();
     while history::newest(source).is_none_or(|it| it.last_restorable() < revision)
-        && since.elapsed() < CATCHING_UP
+        && since.elapsed() < timeout
     {
         tokio::time::sleep(Duration::from_secs(1)).await;
         update(store, source, depth).await?;
