@@ -133,11 +133,14 @@ mod long {
         );
         assert!(failure.ends_with("confirm=true without=etcd/1"), "{failure}");
         let own = log_end(&results, "etcd0");
+        // Juju shows the report to the other unit only from that unit's relation hook on.
+        model.wait_idle("etcd");
         let (results, failure) = refused(&model, "etcd/1", &["recover-quorum"]);
         assert_eq!(log_end(&results, "etcd0"), own, "the other unit has published it");
         let best = if log_end(&results, "etcd1") > own { "etcd/1" } else { "etcd/0" };
         let other = if best == "etcd/0" { "etcd/1" } else { "etcd/0" };
         assert!(failure.contains(best), "{failure}");
+        model.wait_idle("etcd");
         let (_, failure) = refused(&model, other, &CONFIRMED);
         assert!(failure.contains(&format!("run recover-quorum on {best} instead")), "{failure}");
         // Each has reported its log since the other asked.

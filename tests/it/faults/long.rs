@@ -211,7 +211,12 @@ fn recover_without(model: &Model, unit: &str, lost: &[&str]) {
 /// The survivor whose log ends last becomes the cluster; the other one is rejected before and after that.
 fn the_best_survivor_recovers(model: &Model, survivors: [&str; 2], lost: &[&str]) {
     // Each one reports where its log ends; the second one knows both.
-    let [_, (results, failure)] = survivors.map(|unit| model.action(unit, &["recover-quorum"]));
+    let [_, (results, failure)] = survivors.map(|unit| {
+        let outcome = model.action(unit, &["recover-quorum"]);
+        // Juju shows the report to the other unit only from that unit's relation hook on.
+        model.wait_idle("etcd");
+        outcome
+    });
     assert!(failure.is_some(), "{results}");
     let [first, second] = survivors.map(|unit| log_end(&results, &unit.replace('/', "")));
     let (best, other) =
