@@ -157,7 +157,7 @@ reasons! {
     RollbackRecordDamaged
         Active: "etcd's last configuration change cannot be rolled back, because its record is damaged: check \
             the disk, then delete /var/lib/etcd-charm/config-change.json",
-        short: "the record for rolling back the configuration is damaged",
+        short: "etcd's rollback record is damaged",
         help: "The file held the last working configuration. etcd is serving, so it does not need that configuration \
             now. The next change of the configuration writes a new record.";
     WasFull { at: String = "2027-01-03 04:05 UTC" }
