@@ -77,9 +77,12 @@ pub fn why_doubted(juju: &JujuFacts, host: &Host, members: &[Member]) -> Option<
     let voters: Vec<&Member> = members.iter().filter(|member| !member.learner).collect();
     let leaves = |member: &&Member| juju.peers.leaving.iter().any(|unit| unit.member_name() == member.name);
     let is_lone = voters.len() == 1;
+    let any_stays = juju.peers.expected.iter().flatten().any(|unit| !juju.peers.leaving.contains(unit));
+    let all_leave = voters.iter().all(leaves) && !any_stays;
     let matters = |unit: &UnitName, id: MemberId| {
-        // Departing units remove their members all the time, and publish no removals.
-        if juju.peers.leaving.contains(unit) && (!is_lone || voters.iter().all(leaves)) {
+        // Departing units remove their members all the time, and publish no removals. Beside a lone voter they
+        // still count while any unit stays, because one of them may have later data than that voter.
+        if juju.peers.leaving.contains(unit) && (!is_lone || all_leave) {
             return false;
         }
         if *unit != juju.unit {

@@ -113,6 +113,25 @@ mod tests {
     }
 
     #[test]
+    fn new_units_do_not_join_a_reverted_founder_while_all_earlier_units_leave() {
+        use Op::*;
+        for extent in EXTENTS {
+            let replaced = [AddUnit, SetBack(0, extent), Advance(1), RemoveUnit(0), AddUnit, AddUnit];
+            let joining = [Advance(1), Hook(1), RemoveUnit(1), Hook(2), Hook(3)];
+            assert_eq!(play(1, &[&replaced[..], &joining].concat()), Ok(()), "{extent:?}");
+        }
+    }
+
+    #[test]
+    fn a_departing_member_does_not_believe_a_reverted_founder_that_leaves_too() {
+        use Op::*;
+        let replaced =
+            [AddUnit, SetBack(0, Extent::Data), Advance(1), RemoveUnit(0), AddUnit, RecoverQuorum(1)];
+        let departing = [AddUnit, Advance(1), Hook(1), RollOut, RemoveUnit(1), Advance(2), Write, Advance(1)];
+        assert_eq!(play(1, &[&replaced[..], &departing].concat()), Ok(()));
+    }
+
+    #[test]
     fn a_machine_from_before_a_restore_or_a_recovery_joins_again() {
         let restore = vec![Op::Restore(0), Op::Hook(0)];
         let recovery =
