@@ -56,6 +56,10 @@ impl Scene {
                 w.attempts.refused.insert(*step);
             }
         }
+        if w.attempts.refused(StepKind::AddLearner) {
+            let members = w.members().unwrap_or_default().iter().map(|member| member.id);
+            w.attempts.compared_before_join = members.collect();
+        }
         // A silent learner has been silent since this run began.
         w.attempts.silent = w.members().and_then(|members| {
             let silent = members.iter().find(|member| member.learner && !member.is_started());
