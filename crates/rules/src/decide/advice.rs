@@ -239,11 +239,17 @@ fn about_recovery(survivor: &UnitName, voters: &Voters) -> Advice {
     }
     if let (None, Some(unit)) = (voters.silent.first(), voters.leaving.first()) {
         let see = Remedy::SeeStatus(unit.to_string());
-        return advise!(
-            "{unit} is being removed, and its etcd has stopped: {}; if it cannot start, {}",
-            see,
-            recover
-        );
+        let stopped = advise!("{unit} is being removed, and its etcd has stopped: {}", see);
+        if voters.sound.len() == 1 {
+            return advise!("{}; if it cannot start, {}", stopped, recover);
+        }
+        // One of the survivors may have diverged, and then the length of their logs must not decide between them.
+        let choose = Remedy::IfInconsistent {
+            units: voters.leaving.clone(),
+            needed: 1,
+            then: advise!("and {}", Remedy::ChooseSurvivor),
+        };
+        return advise!("{}; {}; if {unit} cannot start for another reason, {}", stopped, choose, recover);
     }
     let units = voters.silent.iter().map(UnitName::to_string).collect();
     let if_lost = Remedy::IfLost { units, they_are: "machines are".to_owned(), then: recover.into() };

@@ -368,3 +368,14 @@ fn one_of_two_departing_members_can_complete_the_quorum() {
     assert!(status.contains(advice), "{status}");
     assert_eq!(super::play_on(model, &[Settle, Compare(0)]), Ok(()));
 }
+
+/// The diverged member's log is as long as any other, so "the latest data" could be the wrong data.
+#[test]
+fn the_operator_chooses_the_data_when_half_of_the_members_are_departing_and_cannot_start() {
+    use Op::*;
+    for diverged in [0, 3] {
+        let removed = [Diverge(diverged, Difference::ChangedValue), RemoveUnit(2), Reboot(2)];
+        let rest = [RemoveUnit(1), Reboot(1), Settle, Compare(0)];
+        assert_eq!(play(4, &[&removed[..], &rest].concat()), Ok(()), "etcd/{diverged} has diverged");
+    }
+}
