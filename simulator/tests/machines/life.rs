@@ -187,11 +187,17 @@ async fn a_disk_fills_up_and_a_block_device_keeps_its_content(kind: MachineKind)
     machine.detach_block("data/0").await.unwrap();
     let again = machine.attach_block("data/0", 32).await.unwrap();
     said(machine, &format!("mount {} /mnt && grep -q kept /mnt/file && umount /mnt", again.display())).await;
-    let image = "truncate -s 8M /root/image-of-a-test; losetup --find --show /root/image-of-a-test";
-    let made = said(machine, image).await;
+    // A parallel test can get the same loop device as soon as it is free, so the file's name must be unique.
+    let image = format!("/root/image-{uuid}");
+    let made = said(machine, &format!("truncate -s 8M {image}; losetup --find --show {image}")).await;
     machine.destroy().await.unwrap();
     let shown = format!("/sys/block/{}/loop/backing_file", made.trim_start_matches("/dev/"));
-    assert!(!std::fs::read_to_string(shown).unwrap_or_default().contains("image-of-a-test"));
+    // The kernel defers the detachment while another process, such as a parallel test's `blkid`, has the device open.
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while std::fs::read_to_string(&shown).unwrap_or_default().contains(&image) {
+        assert!(Instant::now() < deadline, "{made} was never detached");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     assert!(!machine.is_running());
     assert_eq!(traces(&model.place.path().join("model/machines")), Vec::<String>::new());
 }
