@@ -193,11 +193,8 @@ async fn a_disk_fills_up_and_a_block_device_keeps_its_content(kind: MachineKind)
     machine.destroy().await.unwrap();
     let shown = format!("/sys/block/{}/loop/backing_file", made.trim_start_matches("/dev/"));
     // The kernel defers the detachment while another process, such as a parallel test's `blkid`, has the device open.
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while std::fs::read_to_string(&shown).unwrap_or_default().contains(&image) {
-        assert!(Instant::now() < deadline, "{made} was never detached");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    let is_detached = || !std::fs::read_to_string(&shown).unwrap_or_default().contains(&image);
+    wait_within(Duration::from_secs(30), &format!("{made} to be detached"), is_detached).await;
     assert!(!machine.is_running());
     assert_eq!(traces(&model.place.path().join("model/machines")), Vec::<String>::new());
 }
@@ -212,11 +209,8 @@ async fn a_machine_with_a_stopped_program_can_still_be_killed(kind: MachineKind)
         // Waking the process outside wakes the program too, which must not end by itself then.
         let mut outside = command.args(["-c", "while :; do kill -STOP $$; done"]).spawn().unwrap();
         let stat = format!("/proc/{}/stat", outside.id().unwrap());
-        let end = Instant::now() + Duration::from_secs(120);
-        while !std::fs::read_to_string(&stat).unwrap().contains(") T ") {
-            assert!(Instant::now() < end, "the program was never stopped");
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        let is_stopped = || std::fs::read_to_string(&stat).unwrap().contains(") T ");
+        wait_within(TIMEOUT, "the program to stop", is_stopped).await;
         match power_off {
             "kill" => {
                 machine.kill().await.unwrap();
@@ -240,11 +234,8 @@ async fn a_model_whose_processes_were_killed_can_still_be_removed(kind: MachineK
     let killed =
         std::process::Command::new("kill").args(["-9", &holder["pid"].to_string()]).status().unwrap();
     assert!(killed.success());
-    let end = Instant::now() + Duration::from_secs(120);
-    while first.is_running() || second.is_running() {
-        assert!(Instant::now() < end, "the machines outlive their holder");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    let have_ended = || !first.is_running() && !second.is_running();
+    wait_within(TIMEOUT, "the machines to end with their holder", have_ended).await;
     model.machines.destroy_all().await.unwrap();
     model.machines.destroy_all().await.unwrap();
     let left: Vec<_> = groups.into_iter().filter(|group| group.exists()).collect();
@@ -275,9 +266,6 @@ async fn a_model_whose_directory_was_removed_by_hand_ends_by_itself(kind: Machin
     let machine = model.machine(0).await;
     let groups = machine.init_pid().map(control_groups).unwrap();
     std::fs::remove_dir_all(model.place.path().join("model")).unwrap();
-    let end = Instant::now() + Duration::from_secs(120);
-    while machine.is_running() || groups.iter().any(|group| group.exists()) {
-        assert!(Instant::now() < end, "the machine outlives its model");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let has_ended = || !machine.is_running() && !groups.iter().any(|group| group.exists());
+    wait_within(TIMEOUT, "the machine to end with its model", has_ended).await;
 }

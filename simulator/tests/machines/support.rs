@@ -95,9 +95,21 @@ pub async fn ended(machine: &Machine, script: &str) -> (i32, String) {
     (output.status.code().unwrap(), String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
+/// How long a test waits for a machine.
+pub const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Waits for a condition on the host.
+pub async fn wait_within(timeout: Duration, what: &str, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + timeout;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
 /// Repeats a script until it prints the wanted text.
 pub async fn until(machine: &Machine, script: &str, wanted: &str) {
-    let end = Instant::now() + Duration::from_secs(120);
+    let end = Instant::now() + TIMEOUT;
     loop {
         let (_, text) = ended(machine, script).await;
         if text == wanted {
