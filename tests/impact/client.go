@@ -24,6 +24,7 @@ const (
 	requestTimeout  = time.Minute
 	loadTimeout     = 30 * time.Minute
 	watches         = 6
+	rewatchDelay    = time.Second
 	loadKeys        = 100
 
 	// Kubernetes compacts every five minutes, which is longer than most of the measured operations take.
@@ -104,10 +105,7 @@ func load(endpoints, stopFile string) {
 		go reportStops(member)
 	}
 	for index := range watches {
-		go func() {
-			for range clientv3.NewWatcher(client).Watch(context.Background(), fmt.Sprint("/load/", index)) {
-			}
-		}()
+		go keepWatching(client, fmt.Sprint("/load/", index))
 	}
 	go compactPeriodically(client)
 	fmt.Println()
@@ -122,6 +120,16 @@ func load(endpoints, stopFile string) {
 	}
 	pending.Wait()
 	check(json.NewEncoder(os.Stdout).Encode(observed.summarize()))
+}
+
+// keepWatching opens its watch again after etcd has canceled it, as etcd does after a restore.
+func keepWatching(client *clientv3.Client, key string) {
+	watcher := clientv3.NewWatcher(client)
+	for {
+		for range watcher.Watch(context.Background(), key) {
+		}
+		time.Sleep(rewatchDelay)
+	}
 }
 
 // compactPeriodically writes the compaction key in each interval, and discards the history before its previous write.
@@ -147,7 +155,7 @@ func measure(client *clientv3.Client, number int, start time.Time, observed *his
 		op = clientv3.OpPut(key, value(500))
 	}
 	response, err := send(client, op)
-	done := request{start: start, end: time.Now(), failed: err != nil}
+	done := request{start: start, end: time.Now(), isWrite: op.IsPut(), failed: err != nil}
 	if done.isNoticed() {
 		log.Printf("a request took %v; error: %v", done.latency(), err)
 	}

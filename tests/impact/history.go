@@ -13,6 +13,7 @@ const slowLatency = time.Second
 
 type request struct {
 	start, end time.Time
+	isWrite    bool
 	failed     bool
 }
 
@@ -53,6 +54,7 @@ type summary struct {
 	Slow      int    `json:"slow"`
 	P99Ms     int64  `json:"p99_ms"`
 	MaxMs     int64  `json:"max_ms"`
+	OutageMs  int64  `json:"outage_ms"`
 	Elections uint64 `json:"elections"`
 }
 
@@ -73,5 +75,25 @@ func (h *history) summarize() summary {
 	slices.Sort(latencies)
 	result.P99Ms = latencies[len(latencies)*99/100].Milliseconds()
 	result.MaxMs = slices.Max(latencies).Milliseconds()
+	result.OutageMs = longestOutage(h.requests).Milliseconds()
 	return result
+}
+
+// longestOutage returns the longest time in which no write succeeded. An outage that outlasts the run ends with the
+// last request.
+func longestOutage(requests []request) time.Duration {
+	first := slices.MinFunc(requests, func(a, b request) int { return a.start.Compare(b.start) })
+	last := slices.MaxFunc(requests, func(a, b request) int { return a.end.Compare(b.end) })
+	bounds := []time.Time{first.start, last.end}
+	for _, done := range requests {
+		if done.isWrite && !done.failed {
+			bounds = append(bounds, done.end)
+		}
+	}
+	slices.SortFunc(bounds, time.Time.Compare)
+	var longest time.Duration
+	for index := 1; index < len(bounds); index++ {
+		longest = max(longest, bounds[index].Sub(bounds[index-1]))
+	}
+	return longest
 }

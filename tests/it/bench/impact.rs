@@ -1,6 +1,8 @@
 //! Measures what a client notices of maintenance, on three members whose disks have the speed of a basic cloud volume.
 //! The client and the disks are in `tests/impact/`.
 
+mod outages;
+
 use std::io::Read as _;
 use std::process::Child;
 use std::time::Duration;
@@ -11,7 +13,7 @@ use super::backups::seconds;
 use super::{figure, tell};
 use crate::backups::scheduled::{approach_backup, await_backup_without_scan};
 use crate::defragmenting::{await_unused_space, largest_mib, statuses};
-use crate::sim::{Bucket, Model, given, wait_until, wait_within};
+use crate::sim::{Bucket, DATA, Model, given, wait_until, wait_within};
 use crate::{NEXT, PROJECT};
 
 const LIVE_MIB: u64 = 1024;
@@ -22,7 +24,9 @@ const KEYS_PER_PAGE: u64 = 4;
 /// Deleted data, which makes the files fragmented enough for `defrag_window`.
 const DELETED_MIB: u64 = 1000;
 const DATABASE: &str = "/var/snap/etcd/current/member/snap/db";
-const CLIENT_UNIT: &str = "etcd/0";
+const FIRST_UNIT: &str = "etcd/0";
+/// The charm treats clients on a member's own machine differently, so the client has a machine of its own.
+const CLIENT_UNIT: &str = "client/0";
 const TOOL: &str = "/root/impact";
 const STOP_FILE: &str = "/run/stop-load";
 /// This includes one of the client's compactions.
@@ -45,12 +49,13 @@ const RESTART_WITH_DEFAULTS: &str =
     cp -p /run/etcd.conf.yml $config";
 
 /// The headings of the client's figures, with their keys in its summary.
-const FIGURES: [(&str, &str); 6] = [
+const FIGURES: [(&str, &str); 7] = [
     ("requests", "requests"),
     ("failed", "failed"),
     ("over 1 s", "slow"),
     ("99th percentile (ms)", "p99_ms"),
     ("maximum (ms)", "max_ms"),
+    ("outage (ms)", "outage_ms"),
     ("elections", "elections"),
 ];
 
@@ -60,9 +65,9 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     let mut runs = Vec::new();
     // A member is defragmented only once in a window, so each run needs a new cluster.
     for _ in 1..DEFRAGMENTATION_RUNS {
-        runs.push(Bench::filled(&deploy(), &mut table).compare_defragmentations());
+        runs.push(Bench::filled(&deploy(3), &mut table).compare_defragmentations());
     }
-    let model = &deploy();
+    let model = &deploy(3);
     let mut bench = Bench::filled(model, &mut table);
     runs.push(bench.compare_defragmentations());
     figure("defragmentation", &headline(&Vec::from_iter(runs.iter().map(|run| &run.scheduled))));
@@ -93,11 +98,7 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     let unit = leader();
     bench.measure("baseline: rolling restart by hand", || restart_by_hand(model, &unit));
     bench.measure("a fourth unit joins", || await_healthy(model.add_units(1), 4));
-
-    let columns =
-        [&["operation", "duration (s)"][..], &FIGURES.map(|(heading, _)| heading), &["peak memory (MiB)"]]
-            .concat();
-    tell("impact", &columns, &table.rows());
+    table.publish("impact");
 }
 
 /// The figures of each run, by operation, in the order in which the operations first ran.
@@ -118,6 +119,12 @@ impl Table {
             Some(operation) => operation.runs.push(figures),
             None => self.operations.push(Operation { name: name.to_owned(), runs: vec![figures] }),
         }
+    }
+
+    fn publish(&self, name: &str) {
+        let headings = FIGURES.map(|(heading, _)| heading);
+        let columns = [&["operation", "duration (s)"][..], &headings, &["peak memory (MiB)"]].concat();
+        tell(name, &columns, &self.rows());
     }
 
     fn rows(&self) -> Vec<Vec<String>> {
@@ -150,31 +157,34 @@ impl<'a> Bench<'a> {
         let bench = Bench { model, endpoints: endpoints(model), table };
         model
             .shell(CLIENT_UNIT, &bench.client_command("fill", &format!("/live/ {LIVE_MIB} {KEYS_PER_PAGE}")));
-        bench.add_unused_space();
         bench
     }
 
     fn compare_defragmentations(&mut self) -> Defragmentations {
         let model = self.model;
+        self.add_unused_space();
         self.measure("idle", || std::thread::sleep(IDLE_TIME));
         let scheduled = self.measure("`defrag_window`", || defragment_on_schedule(model));
         assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
         model.reset("defrag_window").wait_idle("etcd");
         let baseline = self.measure("baseline: `etcdctl defrag --cluster`", || {
-            model.etcdctl(CLIENT_UNIT, "--command-timeout=5m defrag --cluster");
+            model.etcdctl(FIRST_UNIT, "--command-timeout=5m defrag --cluster");
         });
         Defragmentations { scheduled, baseline }
     }
 
     fn client_command(&self, command: &str, arguments: &str) -> String {
-        format!(". /etc/profile.d/etcd.sh; {TOOL} {command} {} {arguments}", self.endpoints)
+        let credentials = format!(
+            "ETCDCTL_CERT={DATA}/client.crt ETCDCTL_KEY={DATA}/client.key ETCDCTL_CACERT={DATA}/ca.crt"
+        );
+        format!("{credentials} {TOOL} {command} {} {arguments}", self.endpoints)
     }
 
     fn add_unused_space(&self) {
         let model = self.model;
         model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/deleted/ {DELETED_MIB} 1")));
-        model.etcdctl(CLIENT_UNIT, "--command-timeout=5m del --prefix /deleted/");
-        model.run_action(CLIENT_UNIT, &["compact", "physical=true"]);
+        model.etcdctl(FIRST_UNIT, "--command-timeout=5m del --prefix /deleted/");
+        model.run_action(FIRST_UNIT, &["compact", "physical=true"]);
         await_unused_space(model, SMALL_MIB);
     }
 
@@ -215,14 +225,19 @@ impl<'a> Bench<'a> {
     }
 }
 
-fn deploy() -> Model {
+fn deploy(members: u32) -> Model {
     let model = Model::with_host_programs(NEXT, &format!("{PROJECT}/tests/impact/path"));
+    model.deploy_charm("consumer", "client");
+    model.wait_idle("client");
     model.run(&["model-config", "disks=ext4"]);
     let options =
         ["certificate_authority=internal", "quota_backend_bytes=4294967296", "backup_schedule=yearly"];
-    model.deploy_etcd_with(3, options.map(|option| ["--config", option]).as_flattened());
-    model.settle(3);
-    for unit in model.units("etcd") {
+    model.deploy_etcd_with(members, options.map(|option| ["--config", option]).as_flattened());
+    model.settle(members as usize);
+    model.integrate("client:db", "etcd:db").wait_active("client");
+    model.assert_known_by_their_own(&["client"]);
+    model.settle(members as usize);
+    for unit in [model.units("etcd"), model.units("client")].concat() {
         model.run(&["scp", &given("BENCH_IMPACT").display().to_string(), &format!("{unit}:{TOOL}")]);
         model.shell(&unit, &format!("chmod 755 {TOOL}"));
     }
@@ -233,8 +248,8 @@ fn deploy() -> Model {
 fn add_backup_store(model: &Model) {
     model.run(&["model-config", "disks=memory"]);
     model.make_bucket(Bucket::MinioOnTrack2, None);
-    model.await_backups(CLIENT_UNIT, "restorable");
-    model.await_backups(CLIENT_UNIT, "last drill passed");
+    model.await_backups(FIRST_UNIT, "restorable");
+    model.await_backups(FIRST_UNIT, "last drill passed");
     model.run(&["model-config", "disks=ext4"]);
 }
 
@@ -277,7 +292,7 @@ fn with_peak_memory<T>(model: &Model, work: impl FnOnce() -> T) -> (T, u64) {
 /// A busy host makes the disks slower than their limit, so the results include their real speed.
 fn disk_speed(model: &Model) -> String {
     let write = "dd if=/dev/zero of=/root/zeros bs=4M count=125 oflag=direct && rm /root/zeros";
-    let duration = with_limited_disks(model, || seconds(|| model.shell(CLIENT_UNIT, write)));
+    let duration = with_limited_disks(model, || seconds(|| model.shell(FIRST_UNIT, write)));
     format!("{:.0} MiB/s", 500.0 / duration)
 }
 
@@ -305,7 +320,7 @@ fn restart_by_hand(model: &Model, leader: &str) {
 
 /// A unit whose hook has stopped waiting for a slow member continues at its next `update-status`.
 fn await_healthy(model: &Model, members: usize) {
-    let healthy = format!("active Healthy with {members} known peers");
+    let healthy = format!("active Healthy with {members} known peer");
     wait_within("all units to be healthy", OPERATION_TIMEOUT, || {
         model.run(&["lab", "wait", "etcd", "--idle", "--timeout", "15m"]);
         model.check_all();
