@@ -43,6 +43,11 @@ const BOUNDARIES: &[Boundary] = &[
             "blkdiscard",
         ],
     },
+    Boundary {
+        why: "crates/backups/src/shutdown.rs stops etcd, so that no stop waits for watches",
+        inside: &["src", "crates/backups/src"],
+        forbidden: &["etcd_service().stop(", "etcd_service().restart(", "etcd_service().disable_now("],
+    },
     port(&["crates/ports/src/juju"], &["crate::host", "crate::etcd", "crate::tls"]),
     port(&["crates/ports/src/host"], &["crate::juju", "crate::etcd", "crate::tls"]),
     port(&["crates/ports/src/etcd"], &["crate::juju", "crate::host", "crate::tls"]),

@@ -2,6 +2,7 @@
 //! worked is in the record before it is replaced.
 
 use anyhow::{Context as _, Result};
+use etcd_charm_backups::shutdown;
 use etcd_charm_ports::etcd::{Settings, Version};
 use etcd_charm_ports::host;
 use etcd_charm_rules::relations::refusal::Subject;
@@ -68,7 +69,7 @@ pub(super) async fn roll_back(
 ) -> Result<(), StepError> {
     // If the run were killed after the write, nothing would show that a running server has not read its file.
     if world.host.server.service == Service::Running {
-        host::etcd_service().stop().await.context("cannot stop etcd's service")?;
+        shutdown::stop().await.context("cannot stop etcd's service")?;
     }
     files::write_settings(&settings.render(version))?;
     let started = restart_anew().await;
@@ -88,9 +89,8 @@ pub(super) async fn roll_back(
 
 /// The exits on the rejected file must not count against the earlier one.
 async fn restart_anew() -> Result<()> {
-    let service = host::etcd_service();
-    service.reset_failed().await?;
-    service.restart().await.context("cannot restart etcd's service")?;
+    host::etcd_service().reset_failed().await?;
+    shutdown::restart().await.context("cannot restart etcd's service")?;
     StateFile::RestartDue.remove()
 }
 

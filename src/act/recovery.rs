@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_backups::shutdown;
 use etcd_charm_backups::snapshot::restoring::swap::{self, start, stop};
 use etcd_charm_backups::snapshot::{self, recovering};
 use etcd_charm_ports::clock;
@@ -126,7 +127,7 @@ impl<'a> Rebuild<'a> {
 
     /// Puts the previous data back and starts etcd on it as before. If it fails, running it again continues.
     pub async fn put_back(&self, recovery: &mut Recovery) -> Result<()> {
-        host::etcd_service().disable_now().await.context("cannot stop etcd")?;
+        shutdown::stop_and_disable().await.context("cannot stop etcd")?;
         match recovery.phase {
             Phase::Copying => directory::remove_if_exists(recovery.partial())
                 .context("cannot remove the unfinished copy of the data")?,
@@ -159,7 +160,7 @@ impl<'a> Rebuild<'a> {
     /// declared committed would send the other members entries that they never agreed on. The service is
     /// enabled only when both are done.
     async fn prove_alone(&self, recovery: &mut Recovery, revision: i64) -> Result<()> {
-        host::etcd_service().disable_now().await.context("cannot stop etcd")?;
+        shutdown::stop_and_disable().await.context("cannot stop etcd")?;
         // The recovered cluster keeps its id, so the service would file its writes under the era of the old majority.
         // The rules start the service again with the new era. Serving clients matters more than this.
         if let Err(error) = backups::suspend().await {
@@ -205,7 +206,7 @@ impl<'a> Rebuild<'a> {
 
 /// Stops and disables the server, and copies its data.
 async fn keep(recovery: &Recovery) -> Result<()> {
-    host::etcd_service().disable_now().await.context("cannot stop etcd")?;
+    shutdown::stop_and_disable().await.context("cannot stop etcd")?;
     let (from, partial, to) = (recovery.member(), recovery.partial(), recovery.kept.clone());
     let copied = tokio::task::spawn_blocking(move || directory::copy(from, partial, to)).await?;
     copied.context("cannot copy the previous data")

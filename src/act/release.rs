@@ -3,6 +3,7 @@
 use std::iter;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_backups::shutdown;
 use etcd_charm_ports::etcd::Version;
 use etcd_charm_ports::host::{self, Installed, Release, Releases};
 use etcd_charm_ports::juju::{Proxies, Tools};
@@ -70,7 +71,7 @@ pub(super) async fn switch(new: &Release, world: &World, tools: &Tools) -> Resul
                     if change == Change::SnapByRelease {
                         take_over_service().await?;
                     } else {
-                        host::etcd_service().stop().await.context("cannot stop etcd's service")?;
+                        shutdown::stop().await.context("cannot stop etcd's service")?;
                     }
                     switch()
                 };

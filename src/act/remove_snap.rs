@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use etcd_charm_backups::shutdown;
 use etcd_charm_ports::host::{self, Snap, files};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::{RESTART_RULES, REVISIONS, STORAGE_RULES};
@@ -78,7 +79,7 @@ fn note(removed: Result<()>, world: &World) -> Result<()> {
 /// The outer result says whether etcd's files are back in their place, the inner one whether the snap is
 /// gone.
 async fn remove_sheltered() -> Result<Result<()>, StepError> {
-    host::etcd_service().stop().await.context("cannot stop etcd's service")?;
+    shutdown::stop().await.context("cannot stop etcd's service")?;
     let removed =
         exchange(Path::new(REVISIONS), Path::new(SHELTER), Path::new("/"), &Snap::new("etcd")).await?;
     Ok(removed.and_then(|()| remove_rules()))

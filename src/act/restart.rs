@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use etcd_charm_backups::shutdown;
 use etcd_charm_ports::etcd::{self, Member, Taken};
-use etcd_charm_ports::host;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::reason::Reason;
 use etcd_charm_rules::relations::refusal::Subject;
@@ -33,7 +33,7 @@ pub(super) async fn rolling_restart(world: &World, tools: &Tools) -> Result<(), 
         if tries_config(world) {
             warning::heed(Subject::Configuration, world).await?;
         }
-        host::etcd_service().restart().await?;
+        shutdown::restart().await?;
         // It reads its files as soon as it starts. On a slow disk it may serve only after the wait, and must then
         // not be restarted again.
         StateFile::RestartDue.remove()?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_backups::shutdown;
 use etcd_charm_ports::etcd::{Channel, Track, Version};
 use etcd_charm_ports::host::{self, Snap, SnapError, Written, files};
 use etcd_charm_ports::juju::Tools;
@@ -33,7 +34,7 @@ pub(super) async fn install(source: &Source, world: &World, tools: &Tools) -> Re
         Source::Channel(channel) => etcd.install(&channel.to_string()).await.map_err(with_other_sources)?,
         Source::Files { etcd, core } => install_files(etcd, core.as_deref(), world).await?,
     }
-    host::etcd_service().disable_now().await.context("cannot stop the freshly installed service")
+    shutdown::stop_and_disable().await.context("cannot stop the freshly installed service")
 }
 
 /// Installs the resources. Whoever attaches them has no store, and needs to know how else to provide the snaps
@@ -188,7 +189,7 @@ pub(super) async fn start() -> Result<()> {
 }
 
 pub(super) async fn stop_service() -> Result<()> {
-    host::etcd_service().disable_now().await.context("cannot stop etcd's service")
+    shutdown::stop_and_disable().await.context("cannot stop etcd's service")
 }
 
 #[cfg(test)]

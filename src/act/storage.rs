@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_backups::shutdown;
 use etcd_charm_ports::etcd::{Settings, Version};
 use etcd_charm_ports::host::volume::{self, Content, MountUnit};
 use etcd_charm_ports::host::{self, Snap, directory, disk, files as host_files};
@@ -102,7 +103,7 @@ pub(super) async fn move_data(
     let needed = room::for_member(database_bytes(from, to)?, world.host.disk.room.log_bytes);
     disk::check(to, needed, "the remove-old-data action lists old copies of the data")?;
     restart::under_restart_lock(&format!("Moving etcd's data to {to}"), world, tools, async || {
-        host::etcd_service().stop().await.context("cannot stop etcd's service")?;
+        shutdown::stop().await.context("cannot stop etcd's service")?;
         let copied = copy(from.clone(), to).await;
         let moved = copied.and_then(|()| files::write_settings(&settings.render(version)));
         // Before the start, which takes a while: no later hook would know of the old place.

@@ -11,8 +11,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_backups::shutdown;
 use etcd_charm_ports::etcd::{Channel, Member, MemberId, Version};
-use etcd_charm_ports::host::{self, Snap, directory, disk, files, package};
+use etcd_charm_ports::host::{Snap, directory, disk, files, package};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::{COMMON, DATA, PARTIAL_COPY};
 use etcd_charm_ports::process::Run;
@@ -205,7 +206,7 @@ impl Migration<'_> {
     async fn change_over(&self) -> Result<Option<PathBuf>> {
         // What an earlier run has left may be about to start.
         if Snap::new("etcd").installed()?.is_some() {
-            host::etcd_service().disable_now().await?;
+            shutdown::stop_and_disable().await?;
         }
         if self.size == Size::One && package::save_index(&self.options).await.is_none() {
             tracing::warn!(
@@ -259,7 +260,7 @@ impl Migration<'_> {
 
     async fn go_back(&self) -> Result<()> {
         if Snap::new("etcd").installed()?.is_some() {
-            host::etcd_service().disable_now().await?;
+            shutdown::stop_and_disable().await?;
             if self.size == Size::Several {
                 several::give_back(&self.options).await?;
             }

@@ -1,6 +1,8 @@
 //! The most important scenarios on booted machines with real systemd and real snapd, to cover what stand-ins
 //! cannot. `.config/nextest.toml` has the long list of tests that also run there.
 
+#[cfg(target_arch = "x86_64")]
+mod planned_stops;
 mod sandboxes;
 
 use crate::OLD;

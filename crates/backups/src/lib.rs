@@ -60,6 +60,7 @@ pub mod progress;
 pub mod restore;
 mod room;
 pub mod service;
+pub mod shutdown;
 #[cfg(test)]
 mod simulation;
 pub mod snapshot;

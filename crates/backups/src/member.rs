@@ -19,17 +19,14 @@ const BACK_MAX: i64 = 200_000;
 
 /// A client for the server whose files are in `common`, if that serves this cluster.
 pub async fn connect(common: &Path, cluster: ClusterId) -> Result<Client> {
-    let file = |name| record::text(common.join(name))?.context("this unit does not run etcd yet");
+    let file = |name| read_file(common, name);
     let credentials = Credentials {
         ca_pem: file("ca.crt")?.into(),
         cert_pem: file("client.crt")?.into(),
         key_pem: file("client.key")?.into(),
     };
-    let config = etcd::read_config(&file("etcd.conf.yml")?)?;
-    let server = file("server.crt").ok().and_then(|pem| Certificate::leaf(&pem));
-    let named = server.map(|server| server.addresses).unwrap_or_default();
     let mut causes = Vec::new();
-    for endpoint in etcd::own_urls(&config.listen_client_urls, &named, None) {
+    for endpoint in endpoints(common)? {
         let connected = async {
             let client = Client::connect(&endpoint, &credentials)?.of_cluster(Some(cluster));
             client.members().await.map(|_| client)
@@ -41,6 +38,18 @@ pub async fn connect(common: &Path, cluster: ClusterId) -> Result<Client> {
     }
     causes.truncate(1);
     Err(Error::NobodyServes(causes).into())
+}
+
+/// The client URLs of the server whose files are in `common`, in the order in which [`connect`] tries them.
+pub(crate) fn endpoints(common: &Path) -> Result<Vec<String>> {
+    let config = etcd::read_config(&read_file(common, "etcd.conf.yml")?)?;
+    let server = read_file(common, "server.crt").ok().and_then(|pem| Certificate::leaf(&pem));
+    let named = server.map(|server| server.addresses).unwrap_or_default();
+    Ok(etcd::own_urls(&config.listen_client_urls, &named, None))
+}
+
+fn read_file(common: &Path, name: &str) -> Result<String> {
+    record::text(common.join(name))?.context("this unit does not run etcd yet")
 }
 
 /// The state of the member's users and roles, which no watch shows; `None` if its database cannot be read just now.

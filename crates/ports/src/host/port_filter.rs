@@ -43,7 +43,8 @@ impl PortFilter {
         insist(HANDSHAKE_TIME, async || self.reset_established().await).await
     }
 
-    async fn reset_established(&self) -> anyhow::Result<()> {
+    /// Resets the connections that are established at this moment. This needs no filter.
+    pub async fn reset_established(&self) -> anyhow::Result<()> {
         let exempt = match self.exempt_address {
             IpAddr::V4(address) => address.to_string(),
             IpAddr::V6(address) => format!("[{address}]"),

@@ -11,6 +11,8 @@ use etcd_charm_ports::etcd::{self, Client, ClusterId, Error, MemberStatus};
 use etcd_charm_ports::host::{self, files};
 use etcd_charm_rules::state::restore::Journal;
 
+use crate::shutdown;
+
 /// Name of the directory in which a restore works: beside the member's data, so that a rename is enough. The
 /// run removes it. If it is killed, the next restore does, or an operator.
 pub const SCRATCH_DIR: &str = "restore.new";
@@ -55,7 +57,7 @@ fn cluster_of(told: Result<MemberStatus, Error>, member: &Path) -> Result<Cluste
 /// After a failure, running it again continues.
 pub async fn go_back(journal: &Journal) -> Result<()> {
     if !journal.restarts_on_rollback() {
-        host::etcd_service().disable_now().await.context("cannot stop etcd")?;
+        shutdown::stop_and_disable().await.context("cannot stop etcd")?;
     } else {
         stop().await?;
     }
@@ -97,7 +99,7 @@ fn is_there(path: &Path) -> Result<bool> {
 
 /// Stops the server for a swap. It stays enabled, so after a reboot it serves whatever data is in place.
 pub async fn stop() -> Result<()> {
-    host::etcd_service().stop().await.context("cannot stop etcd")
+    shutdown::stop().await.context("cannot stop etcd")
 }
 
 /// Starts the server on the data that is in place.
