@@ -13,6 +13,14 @@ async fn compare(world: &World) -> anyhow::Result<Comparison> {
     Box::pin(comparison::run(&voter(world).await?)).await
 }
 
+/// Returns `None` if the members' databases are identical, so that no scan was needed.
+async fn compare_for(change: Planned, world: &World) -> anyhow::Result<Option<Comparison>> {
+    if change.needs_scan(world) {
+        return compare(world).await.map(Some);
+    }
+    Box::pin(comparison::run_unless_identical(&voter(world).await?)).await
+}
+
 /// Follows up a sign of a difference. Fails if the result is unknown.
 pub(super) async fn on_sign(world: &World) -> Result<(), StepError> {
     let comparison = compare(world).await?;
@@ -33,8 +41,12 @@ pub async fn compare_before(change: Planned, world: &World) -> Result<(), StepEr
     if !change.needs_comparison(world) {
         return Ok(());
     }
-    let finding = match compare(world).await {
-        Ok(comparison) => comparison.finding(world.etcd.divergence.as_ref()),
+    let finding = match compare_for(change, world).await {
+        Ok(Some(comparison)) => comparison.finding(world.etcd.divergence.as_ref()),
+        Ok(None) => {
+            tracing::debug!("the members' databases are identical, so no scan is needed");
+            None
+        }
         Err(error) => {
             tracing::info!(error = %format!("{error:#}"), "could not compare the members' data; continuing");
             None

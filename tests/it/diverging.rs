@@ -1,6 +1,6 @@
 //! One member's data differs from the others', while etcd finds all of them healthy.
 
-use crate::sim::{Model, wait_until};
+use crate::sim::{Kind, Model, wait_until};
 
 /// Writes a key, and changes its value in one member's file, as a failing disk would.
 fn falsify(model: &Model, unit: &str) {
@@ -47,9 +47,30 @@ pub fn a_member_with_other_data_is_named_and_replaced(model: &Model) {
     model.check_all().settle(3);
 }
 
+/// No earlier comparison has recorded the difference, so the rolling restart itself must find it.
+fn a_changed_byte_is_found_before_any_stop(kind: Kind) {
+    let model = Model::with_cluster(kind, 3);
+    let server_pids = || Vec::from_iter(model.units("etcd").iter().map(|unit| model.server_pid(unit)));
+    let before = server_pids();
+    falsify(&model, "etcd/2");
+    model.configure("snapshot_count=10001").wait_idle("etcd");
+    assert_eq!(server_pids(), before, "a member was stopped");
+    model.wait_all_blocked("data of etcd/2 differs from the majority's");
+}
+
+#[test]
+fn a_changed_byte_is_found_before_any_stop_on_the_oldest_etcd() {
+    a_changed_byte_is_found_before_any_stop(crate::OLD_ETCD);
+}
+
+#[test]
+fn a_changed_byte_is_found_before_any_stop_on_the_newest_etcd() {
+    a_changed_byte_is_found_before_any_stop(crate::NEWEST_ETCD);
+}
+
 mod long {
     use super::*;
-    use crate::sim::{Blocked, Kind, RESTART_MS, Writer};
+    use crate::sim::{Blocked, RESTART_MS, Writer};
     use crate::{NEXT, OLD, PRESENT};
 
     fn cluster(kind: Kind, units: u32) -> Model {

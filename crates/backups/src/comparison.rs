@@ -1,6 +1,8 @@
 //! Compares the data of all voters at one revision, and keeps the finding in etcd. A difference counts only if two
 //! rounds in a row find the same one.
 
+mod database_hashes;
+
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -9,6 +11,8 @@ use etcd_charm_rules::world::comparison::{
     Answer, Comparison, Contents, Divergence, RECORD_KEY, Record, Verdict,
 };
 use futures_util::future::join_all;
+
+use self::database_hashes::Hashes;
 
 const ROUNDS_MAX: usize = 4;
 /// Between two rounds, so that a compaction can reach every member.
@@ -26,19 +30,62 @@ pub struct OddMember;
 
 /// Compares the voters of this client's cluster, and records the result.
 pub async fn run(client: &Client) -> Result<Comparison> {
-    client.confirm_quorum().await?;
-    let cluster = client.status().await?.cluster;
-    let client = &client.clone().of_cluster(Some(cluster));
-    let mut voters = client.members().await?;
-    voters.retain(|member| !member.learner);
+    scan(&Cluster::of(client).await?, PageCache::Unknown).await
+}
+
+/// Like [`run`], but returns `None` without blocking any member if the voters' databases prove to be identical. Nothing
+/// is then recorded.
+pub async fn run_unless_identical(client: &Client) -> Result<Option<Comparison>> {
+    let cluster = Cluster::of(client).await?;
+    let cache = match database_hashes::compare(&cluster).await {
+        Ok(Hashes::Equal) => return Ok(None),
+        Ok(Hashes::Different) => PageCache::Loaded,
+        Err(error) => {
+            tracing::debug!(error = %format!("{error:#}"), "cannot compare the members without a scan");
+            PageCache::Unknown
+        }
+    };
+    scan(&cluster, cache).await.map(Some)
+}
+
+/// The cluster whose voters are compared.
+struct Cluster {
+    id: ClusterId,
+    /// This client accepts responses only from that cluster.
+    client: Client,
+    voters: Vec<Member>,
+}
+
+impl Cluster {
+    async fn of(client: &Client) -> Result<Cluster> {
+        client.confirm_quorum().await?;
+        let id = client.status().await?.cluster;
+        let client = client.clone().of_cluster(Some(id));
+        let mut voters = client.members().await?;
+        voters.retain(|member| !member.learner);
+        Ok(Cluster { id, client, voters })
+    }
+}
+
+/// Whether the voters' databases are in their page caches. A scan blocks a member for much longer if they are not.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PageCache {
+    /// Every voter has just read its whole database.
+    Loaded,
+    Unknown,
+}
+
+async fn scan(cluster: &Cluster, mut cache: PageCache) -> Result<Comparison> {
+    let Cluster { id, client, voters } = cluster;
     let mut before = None;
     for _ in 0..ROUNDS_MAX {
-        let comparison = round(client, &voters).await;
+        let comparison = round(client, voters, cache).await;
+        cache = PageCache::Unknown;
         let verdict = comparison.verdict();
         let is_repeated = matches!((&before, &verdict), (Some(Verdict::Unknown(_)), Verdict::Unknown(_)))
             || before.as_ref() == Some(&verdict);
         if verdict == Verdict::Same || is_repeated {
-            match record(client, cluster, &voters, &comparison).await {
+            match record(client, *id, voters, &comparison).await {
                 // Callers treat an error as an unknown result, which prevents nothing.
                 Err(error) if matches!(verdict, Verdict::Diverged(_)) => {
                     tracing::warn!("cannot record that the members' data differs: {error:#}")
@@ -55,8 +102,7 @@ pub async fn run(client: &Client) -> Result<Comparison> {
 
 /// A voter that has applied all that was committed when it was asked.
 struct Voter {
-    client: Client,
-    status: MemberStatus,
+    connection: Connection,
     /// Its revision at a first read through the quorum.
     first: i64,
     /// Its revision at a second one, which has begun after all voters' first.
@@ -65,8 +111,8 @@ struct Voter {
 
 /// No sound member's second revision is below another's first. So the medians show who is behind or ahead, however much
 /// is written meanwhile, and a member that merely lags is waited for.
-async fn round(client: &Client, members: &[Member]) -> Comparison {
-    let voters = join_all(members.iter().map(|member| Voter::reach(client, member))).await;
+async fn round(client: &Client, members: &[Member], cache: PageCache) -> Comparison {
+    let voters = join_all(members.iter().map(|member| Voter::reach(client, member, cache))).await;
     let voters = join_all(voters.into_iter().map(async |voter| voter?.read_again().await)).await;
     let revision = median(voters.iter().flatten().map(|voter| voter.first));
     let latest = median(voters.iter().flatten().map(|voter| voter.second));
@@ -85,21 +131,40 @@ fn median(revisions: impl Iterator<Item = i64>) -> i64 {
     sorted.get(sorted.len() / 2).copied().unwrap_or(0)
 }
 
-impl Voter {
-    async fn reach(client: &Client, member: &Member) -> Result<Voter> {
+/// A client for a server that has confirmed which member it is.
+struct Connection {
+    client: Client,
+    status: MemberStatus,
+}
+
+impl Connection {
+    async fn open(client: &Client, member: &Member) -> Result<Connection> {
         let client = client.of_endpoint(member.client_urls.first().context("it has not started")?);
         let status = client.status().await?;
         ensure!(status.member == member.id, "a different member responds at its address");
-        let client = client.with_timeout(CATCHING_UP);
+        Ok(Connection { client: client.with_timeout(CATCHING_UP), status })
+    }
+
+    /// The client for calls that read the whole database.
+    fn for_hashing(&self) -> Client {
+        self.client.clone().with_timeout(etcd::patience(self.status.db_size_bytes))
+    }
+}
+
+impl Voter {
+    async fn reach(client: &Client, member: &Member, cache: PageCache) -> Result<Voter> {
+        let connection = Connection::open(client, member).await?;
         // A member with a hung disk fails this read, long before the next call would time out.
-        client.confirm_quorum().await?;
-        client.clone().with_timeout(etcd::patience(status.db_size_bytes)).preload_database().await?;
-        let first = client.confirm_quorum().await?;
-        Ok(Voter { client, status, first, second: first })
+        connection.client.confirm_quorum().await?;
+        if cache == PageCache::Unknown {
+            connection.for_hashing().preload_database().await?;
+        }
+        let first = connection.client.confirm_quorum().await?;
+        Ok(Voter { connection, first, second: first })
     }
 
     async fn read_again(self) -> Result<Voter> {
-        Ok(Voter { second: self.client.confirm_quorum().await?, ..self })
+        Ok(Voter { second: self.connection.client.confirm_quorum().await?, ..self })
     }
 
     async fn answer(self, revision: i64, latest: i64) -> Result<Answer> {
@@ -108,10 +173,9 @@ impl Voter {
         } else if self.first > latest {
             Contents::Ahead
         } else {
-            let hashing = self.client.with_timeout(etcd::patience(self.status.db_size_bytes));
-            Contents::Hashed(hashing.hash_at(Some(revision)).await?)
+            Contents::Hashed(self.connection.for_hashing().hash_at(Some(revision)).await?)
         };
-        Ok(Answer { version: self.status.version, contents })
+        Ok(Answer { version: self.connection.status.version, contents })
     }
 }
 

@@ -16,13 +16,20 @@ pub struct Hash {
 }
 
 impl Client {
+    /// etcd's `Hash` of this member's whole database as it is now. The member keeps serving meanwhile.
+    ///
+    /// Equal results prove that two members have the same data. Different results prove nothing, because the call takes
+    /// no revision, and also covers records that sound members may store differently.
+    pub async fn database_hash(&self) -> Result<u32> {
+        Ok(self.call("hash", async |mut client| client.hash().await).await?.hash())
+    }
+
     /// Makes this member read its whole database into the page cache, while it keeps serving.
     ///
     /// `HashKV` blocks the member's writes until it has read every page, which takes minutes if they come from the
-    /// disk. `Hash` reads the same pages without that lock. Its result is of no use here, because it covers data that
-    /// differs between members.
+    /// disk. `Hash` reads the same pages without that lock.
     pub async fn preload_database(&self) -> Result<()> {
-        self.call("hash", async |mut client| client.hash().await).await.map(drop)
+        self.database_hash().await.map(drop)
     }
 
     /// This member's hash at a revision, or at its present one. Only the latter is always computed: for the revision of

@@ -51,6 +51,14 @@ impl Planned {
         }
     }
 
+    /// Whether that comparison must scan the keys, even if the hashes of the members' whole databases are equal. Those
+    /// hashes do not cover etcd's index in memory, so they settle no doubt.
+    pub fn needs_scan(self, w: &World) -> bool {
+        let has_finding =
+            w.etcd.divergence.is_some() || w.peers.all().any(|peer| peer.record.divergence.is_some());
+        self != Planned::Stop || has_finding || w.host.suspects_divergence()
+    }
+
     /// Whether this finding prevents the change.
     pub fn is_prevented_by(self, finding: &Divergence, w: &World) -> bool {
         match self {
@@ -151,5 +159,36 @@ impl World {
             members => members.iter().map(|member| member.id).collect(),
         };
         self.etcd.divergence = record.standing(cluster, &present);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_charm_ports::etcd::Identity;
+
+    use super::*;
+    use crate::decide::rig::worlds::{member, settled, three};
+
+    #[test]
+    fn only_a_stop_without_a_sign_of_divergence_may_skip_the_scan() {
+        let sound = settled(0, &three());
+        assert!(!Planned::Stop.needs_scan(&sound));
+        assert!(Planned::Join.needs_scan(&sound));
+        assert!(Planned::Leave.needs_scan(&sound));
+
+        let mut with_finding = sound.clone();
+        with_finding.etcd.divergence = Some(Divergence::Odd([member(2, false).id].into()));
+        assert!(Planned::Stop.needs_scan(&with_finding));
+
+        let mut told_by_peer = sound.clone();
+        let peer = told_by_peer.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap();
+        peer.record.divergence = with_finding.published_finding();
+        assert!(Planned::Stop.needs_scan(&told_by_peer));
+
+        let mut after_failed_check = sound;
+        let own = Identity { member: member(0, false).id, cluster: after_failed_check.cluster().unwrap() };
+        after_failed_check.host.member.identity = Some(own);
+        after_failed_check.host.member.startup_check = Some(StartupCheck::Failed(own.member));
+        assert!(Planned::Stop.needs_scan(&after_failed_check));
     }
 }

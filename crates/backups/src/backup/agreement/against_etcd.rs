@@ -1,10 +1,12 @@
-//! The check before a scheduled full backup, on three real members.
+//! The checks that avoid a scan, before a scheduled full backup and before a planned stop, on three real members.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 
 use etcd_charm_ports::etcd::KeyspaceMetrics;
-use etcd_charm_ports::etcd::test_server::{self, Pki, Server, eventually, join, on_every_version, settings};
+use etcd_charm_ports::etcd::test_server::{
+    self, Binaries, Pki, Server, eventually, join, on_every_version, settings,
+};
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::world::comparison::RECORD_KEY;
 
@@ -15,6 +17,7 @@ use crate::comparison::OddMember;
 const VALUE: &[u8] = b"the value that was written";
 const CHANGED_VALUE: &[u8] = b"the value that was damaged";
 const SCANS: &str = "etcd_mvcc_hash_rev_duration_seconds_count ";
+const DATABASE_HASHES: &str = "etcd_mvcc_hash_duration_seconds_count ";
 const COMPACTIONS: &str = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count ";
 
 /// The sum of a counter over all servers.
@@ -60,21 +63,60 @@ async fn change_value(server: &Server) {
     }
 }
 
+/// Three members that store [`VALUE`].
+async fn start_cluster(binaries: &Binaries, pki: &Pki) -> Vec<Server> {
+    let mut servers = vec![Server::start(binaries, settings("etcd0", pki), pki).serving().await];
+    for name in ["etcd1", "etcd2"] {
+        servers.push(join(binaries, pki, &servers, settings(name, pki), true).await);
+    }
+    servers[0].client.put(b"key", VALUE).await.unwrap();
+    // etcd may work on a private copy of a keyspace that is smaller than a page.
+    servers[0].client.put(b"padding", &[0; 8192]).await.unwrap();
+    servers
+}
+
 mod slow {
     use super::*;
+
+    #[test]
+    fn equal_database_hashes_save_the_scan_but_neither_hide_nor_clear_a_divergence() {
+        let pki = Pki::new();
+        on_every_version(async |binaries| {
+            let servers = start_cluster(&binaries, &pki).await;
+            let client = &servers[0].client;
+            let compare = async || comparison::run_unless_identical(client).await.unwrap();
+
+            let scans = count(&servers, SCANS).await;
+            match compare().await {
+                None => assert_eq!(count(&servers, SCANS).await, scans),
+                Some(comparison) => {
+                    // From 3.7 on, sound members may store the voters in different orders.
+                    assert!(binaries.version.minor >= 7, "an idle cluster was scanned");
+                    assert_eq!(comparison.verdict(), Verdict::Same);
+                }
+            }
+
+            client.put(RECORD_KEY.as_bytes(), b"an earlier finding").await.unwrap();
+            assert_eq!(compare().await.expect("only a scan may clear a finding").verdict(), Verdict::Same);
+            assert!(!client.has_key(RECORD_KEY).await.unwrap());
+
+            change_value(&servers[2]).await;
+            let hashes = count(&servers, DATABASE_HASHES).await;
+            let damaged = servers[2].client.status().await.unwrap().member;
+            let verdict = compare().await.expect("a changed byte went unnoticed").verdict();
+            assert_eq!(verdict, Verdict::Diverged(Divergence::Odd([damaged].into())));
+            assert!(client.has_key(RECORD_KEY).await.unwrap());
+            // Two attempts preload the first round of the scan, and the second round preloads for itself.
+            assert_eq!(count(&servers, DATABASE_HASHES).await - hashes, 3 * servers.len());
+        });
+    }
 
     #[test]
     fn stored_hashes_save_the_scan_but_neither_hide_nor_invent_a_divergence() {
         let pki = Pki::new();
         on_every_version(async |binaries| {
-            let mut servers = vec![Server::start(&binaries, settings("etcd0", &pki), &pki).serving().await];
-            for name in ["etcd1", "etcd2"] {
-                servers.push(join(&binaries, &pki, &servers, settings(name, &pki), true).await);
-            }
+            let mut servers = start_cluster(&binaries, &pki).await;
             let client = servers[0].client.clone();
-            client.put(b"key", VALUE).await.unwrap();
-            // etcd may work on a private copy of a keyspace that is smaller than a page.
-            client.put(b"padding", &[0; 8192]).await.unwrap();
             let scans_in_check = async |servers: &[Server], compaction| {
                 let before = count(servers, SCANS).await;
                 ensure_same_data(&client, compaction).await.unwrap();
