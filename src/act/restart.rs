@@ -16,7 +16,8 @@ use etcd_charm_rules::world::changes::tries_config;
 use etcd_charm_rules::world::consistency::Planned;
 use etcd_charm_rules::world::quota_restart::why_not_without_lock;
 use etcd_charm_rules::world::restart_safety::{
-    Dependents, RestartKind, dependents, has_waited_for_quorum, new_client_urls, restart_blocker,
+    Dependents, RestartKind, dependents, has_waited_for_quorum, lets_followers_go_first, new_client_urls,
+    restart_blocker,
 };
 use etcd_charm_rules::world::{Etcd, Health, World};
 
@@ -96,6 +97,9 @@ async fn rolling<T>(
     // Do not use this unit's own server: it is about to go down and may come back at another address. The
     // lock could then not be renewed.
     let client = another(world).await?;
+    if lets_followers_go_first(world, kind) {
+        restart_lock::leave_to_others(&client).await;
+    }
     let lock = match restart_lock::take(&client, world).await {
         Ok(Taken::Held(lock)) => Some(lock),
         Ok(Taken::Elsewhere(holder)) => return Err(StepError::Retry(holder.to_string())),

@@ -5,6 +5,8 @@
 //! too: its removal, unless the cluster grants no lock, and its defragmentation. Slow work comes before the
 //! last check.
 
+use std::time::Duration;
+
 use anyhow::Context as _;
 use etcd_charm_ports::etcd::{self, Client, Lock, Taken};
 use etcd_charm_rules::state::StateFile;
@@ -17,6 +19,8 @@ use crate::servers::{ClusterLock, Servers};
 /// The lease while snapd changes the snap, in seconds: longer than a hook waits for snapd, and than the time
 /// until the next hook.
 const CHANGE_TTL_S: i64 = 3600;
+/// A unit that waits for the lock tries again about once a second.
+const HEAD_START: Duration = Duration::from_secs(2);
 /// A release may meet the election that follows a restart or a removal.
 const RELEASES_MAX: u32 = 3;
 /// Unit tests take the lock on a developer's machine, whose files they must not change.
@@ -45,6 +49,14 @@ pub(super) async fn take(client: &Client, world: &World) -> Result<Taken, etcd::
         note_taken();
     }
     Ok(taken)
+}
+
+/// Gives the other units time to take the lock, if it is free. An error is left for [`take`] to report.
+pub(super) async fn leave_to_others(client: &Client) {
+    if matches!(client.lock_holder(ClusterLock::Restart.name()).await, Ok(None)) {
+        tracing::debug!("this member is the raft leader, so the other members may restart first");
+        tokio::time::sleep(HEAD_START).await;
+    }
 }
 
 /// Lets the next hook release the lock of a killed run. That only saves the others a wait, so a full disk must not

@@ -96,7 +96,7 @@ impl Seen {
 
 impl Call<'_> {
     pub async fn facts(self) -> Result<Facts> {
-        observe::facts(self.context, Event::Look(self.name.to_owned()), self.tools).await
+        observe::facts(self.context, Event::Action(self.name.to_owned()), self.tools).await
     }
 
     /// The observation at the start of an action. It is an error only if Juju answers and the machine cannot be read.
@@ -128,7 +128,7 @@ impl Call<'_> {
     /// Does what a hook would do now.
     pub async fn reconcile(self) -> Result<()> {
         // Without optimization, every caller would keep several copies of this large future on its stack.
-        Box::pin(reconcile::run(self.context, Event::Look(self.name.to_owned()), self.tools)).await
+        Box::pin(reconcile::run(self.context, Event::Action(self.name.to_owned()), self.tools)).await
     }
 
     /// Replaces a `maintenance` status that the action has set before it failed.

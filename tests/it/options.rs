@@ -53,6 +53,7 @@ fn both_ports_move_under_load() {
     let after = [&units[0], &units[2]].map(|unit| model.restarts(unit));
     assert_eq!(after, before.map(|count| count + 2), "one to open, one to close");
     assert!(model.has_handed_over(&units), "no raft leader handed over before its restart");
+    assert!(model.log().contains("the other members may restart first"), "no raft leader waited");
     writer.stop(RESTART_MS);
 }
 

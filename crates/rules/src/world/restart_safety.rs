@@ -9,6 +9,7 @@ use super::history::is_superseded;
 use super::links::ClosedPeerPort;
 use super::naming::{called, name_and_address};
 use super::{Membership, OwnServer, Peer, World, quorum, quota_restart};
+use crate::event::Event;
 use crate::relations::ca_trust::UnitTrust;
 
 /// After this many seconds without a raft leader, no election is going on any more.
@@ -58,6 +59,15 @@ pub fn dependents(w: &World, kind: RestartKind) -> Dependents {
         return Dependents::Alone;
     }
     Dependents::Unknown(format!("no quorum responds: {cause}"))
+}
+
+/// Whether this unit gives the others a chance to take the restart lock first. A raft leader that restarts last hands
+/// over to a member that has already restarted, so a rolling restart needs only one election. An action restarts only its
+/// own member, and the other kinds of restart have an order of their own.
+pub fn lets_followers_go_first(w: &World, kind: RestartKind) -> bool {
+    let is_raft_leader = w.own_status().is_some_and(|own| own.raft_leader == Some(own.member));
+    let is_action = matches!(w.event, Event::Action(_));
+    is_raft_leader && !is_action && kind == RestartKind::Plain && dependents(w, kind) == Dependents::Others
 }
 
 /// Whether a hook waits no longer for a quorum to restart in: it would only hold up `recover-quorum`. Two members
@@ -274,6 +284,24 @@ mod tests {
         assert!(!needs(&|w| w.peers.leaving = w.peers.expected.clone().unwrap()));
         let with_learner = Membership::Confirmed(vec![member(0, false), member(2, true)]);
         assert!(!needs(&|w| w.etcd.membership = with_learner.clone()));
+    }
+
+    #[test]
+    fn only_a_raft_leader_in_a_hooks_plain_restart_lets_the_others_go_first() {
+        let led_by = |leader, members: &[Member]| {
+            let mut w = settled(0, members);
+            let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!("the server is down") };
+            own.raft_leader = Some(member(leader, false).id);
+            w
+        };
+        let mut leader = led_by(0, &three());
+        assert!(lets_followers_go_first(&leader, RestartKind::Plain));
+        assert!(!lets_followers_go_first(&leader, RestartKind::Change));
+        assert!(!lets_followers_go_first(&led_by(1, &three()), RestartKind::Plain));
+        let only_voter = led_by(0, &[member(0, false), member(1, true)]);
+        assert!(!lets_followers_go_first(&only_voter, RestartKind::Plain));
+        leader.event = Event::Action("restart".into());
+        assert!(!lets_followers_go_first(&leader, RestartKind::Plain));
     }
 
     #[test]

@@ -23,7 +23,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     // Juju shows a new unit its relations only after `install`. A machine that has been used before may have
     // another application's data, unfinished work and server, and that server lists members that are not this
     // application's.
-    let is_new = w.peers.relation.is_none() && matches!(w.event, Event::Look(_));
+    let is_new = w.peers.relation.is_none() && matches!(w.event, Event::Look(_) | Event::Action(_));
     let is_at_work = w.host.member.restore.is_some() || w.host.member.recovery.is_some();
     let has_server = !matches!(w.etcd.own_server, OwnServer::Down);
     if is_new && (w.host.disk.data != Data::Empty || is_at_work || has_server) {

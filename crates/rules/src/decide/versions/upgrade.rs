@@ -53,7 +53,7 @@ struct Target<'a> {
 pub(crate) fn unfinished(w: &World) -> Option<Next> {
     let pending = w.host.software.pending_upgrade.as_ref()?;
     // A new unit sees its relation only after `install`, a departing one perhaps not any more.
-    let is_new = w.peers.relation.is_none() && matches!(w.event, Event::Look(_));
+    let is_new = w.peers.relation.is_none() && matches!(w.event, Event::Look(_) | Event::Action(_));
     if is_new || w.had_another_owner() {
         return Some(ownership::claim(w).unwrap_or_else(|| Next::done(StartReason::EarlierUpgrade)));
     }
