@@ -103,7 +103,7 @@ fn before(world: &World) -> (Change, Option<Installed>) {
 /// The snap stays installed, but its service no longer starts. The release's service gets the same rules.
 async fn take_over_service() -> Result<()> {
     let (old, new) = (host::snap_service(), host::release_service());
-    old.disable_now().await.context("cannot stop the snap's service")?;
+    shutdown::stop_and_disable().await.context("cannot stop the snap's service")?;
     for name in [RESTART_RULES, STORAGE_RULES] {
         new.copy_dropin(name, &old).context("cannot copy the service's systemd drop-ins")?;
     }

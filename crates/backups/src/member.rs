@@ -1,5 +1,6 @@
 //! How backups reach this unit's server. Its files are read for each connection, since hooks replace them.
 
+use std::net::IpAddr;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
@@ -43,9 +44,13 @@ pub async fn connect(common: &Path, cluster: ClusterId) -> Result<Client> {
 /// The client URLs of the server whose files are in `common`, in the order in which [`connect`] tries them.
 pub(crate) fn endpoints(common: &Path) -> Result<Vec<String>> {
     let config = etcd::read_config(&read_file(common, "etcd.conf.yml")?)?;
+    Ok(etcd::own_urls(&config.listen_client_urls, &certified_addresses(common), None))
+}
+
+/// The addresses that the server's certificate covers; none if it cannot be read.
+pub(crate) fn certified_addresses(common: &Path) -> Vec<IpAddr> {
     let server = read_file(common, "server.crt").ok().and_then(|pem| Certificate::leaf(&pem));
-    let named = server.map(|server| server.addresses).unwrap_or_default();
-    Ok(etcd::own_urls(&config.listen_client_urls, &named, None))
+    server.map(|server| server.addresses).unwrap_or_default()
 }
 
 fn read_file(common: &Path, name: &str) -> Result<String> {

@@ -72,7 +72,7 @@ pub use log_filter::{LogFilter, without_values};
 pub use maintenance::{Downgrade, patience};
 pub use member::{Alarm, AlarmKind, ClusterId, IdError, Member, MemberId, MemberStatus};
 pub use metrics::{KeyspaceMetrics, OpenFiles, ServerMetrics};
-pub use own::own_urls;
+pub use own::{is_here, own_urls};
 pub use probe::{PortAnswer, probe};
 pub use reach::reach;
 pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};

@@ -28,7 +28,7 @@ pub use daemon::{Daemon, DaemonState};
 pub use etcdctl_wrapper::EtcdctlWrapper;
 pub use files::Written;
 pub use open_files::{deleted_open_files, open_files};
-pub use port_filter::PortFilter;
+pub use port_filter::{PortFilter, reset_connections};
 pub use refresh_timer::RefreshTimer;
 pub use releases::{Release, Releases};
 pub use rsa_key::rsa_key;

@@ -35,10 +35,13 @@ fn a_planned_stop_resets_only_the_connections_from_other_machines() {
 fn stop_beside_watches(model: &Model, action: &str) {
     let server = model.server_pid(UNIT).trim().to_owned();
     let invocation = model.shell(UNIT, "systemctl show -p InvocationID --value snap.etcd.etcd");
-    open_watch(model, action);
+    open_watch(model, OTHER_UNIT, action);
+    // The backup service too uses the machine's own address if the server's certificate lacks loopback.
+    open_watch(model, UNIT, action);
     model.shell(UNIT, &format!("kill -STOP {BACKUP_SERVICE}"));
     model.etcdctl(UNIT, &format!("put /last before-{action}"));
 
+    let own_address = address(model, UNIT);
     let other_address = address(model, OTHER_UNIT);
     let watch_connection = format!("{CONNECTIONS} sport = :2379 and dst {other_address}");
     assert_ne!(model.shell(UNIT, &watch_connection), "");
@@ -50,16 +53,24 @@ fn stop_beside_watches(model: &Model, action: &str) {
         sleep 2
         test -d /proc/{server} && echo the old server still waits
         {CONNECTIONS} dport = :2379 and dst 127.0.0.1 | grep -q "pid=$service," && echo the backup service is connected
-        {CONNECTIONS} dport = :2379 and not dst 127.0.0.1 | grep -q "pid=$(pgrep -nx dispatch)," && echo the action is connected
+        {CONNECTIONS} dport = :2379 and dst {own_address} | grep -q etcdctl && echo the local watch is connected
+        {CONNECTIONS} dport = :2379 and not dst 127.0.0.1 | grep -q dispatch && echo the action is connected
+        lock=$(ETCDCTL_ENDPOINTS=https://{other_address}:2379 etcdctl get etcd-charm/restart --print-value-only)
+        echo the lock is held by $lock
         kill -CONT $service
-        ETCDCTL_ENDPOINTS=https://{other_address}:2379 etcdctl get etcd-charm/restart --print-value-only"#
+        systemctl stop watch"#
     );
     let observer = model.watch(UNIT, &look_after_reset);
     model.run_action(UNIT, &[action]);
     let seen = String::from_utf8(observer.wait_with_output().unwrap().stdout).unwrap();
     model.shell(OTHER_UNIT, "systemctl stop watch");
-    let expected =
-        ["the old server still waits", "the backup service is connected", "the action is connected", UNIT];
+    let expected = [
+        "the old server still waits",
+        "the backup service is connected",
+        "the local watch is connected",
+        "the action is connected",
+        "the lock is held by etcd/0",
+    ];
     assert_eq!(Vec::from_iter(seen.lines()), expected, "during {action}");
 
     assert_eq!(model.get(OTHER_UNIT, "etcd-charm/restart"), "", "{action} has not released the lock");
@@ -70,13 +81,13 @@ fn stop_beside_watches(model: &Model, action: &str) {
     assert!(log.contains("Deactivated successfully"), "systemd reports an unclean stop: {log}");
 }
 
-/// Returns once the watch has delivered a write.
-fn open_watch(model: &Model, action: &str) {
+/// Watches the member at its published address, and returns once the watch has delivered a write.
+fn open_watch(model: &Model, client_unit: &str, action: &str) {
     let endpoint = format!("ETCDCTL_ENDPOINTS=https://{}:2379", address(model, UNIT));
     let watch = format!(". /etc/profile.d/etcd.sh; {endpoint} etcdctl watch /watched >/run/watched-{action}");
-    model.shell(OTHER_UNIT, &format!("systemd-run --collect --unit watch bash -c '{watch}'"));
+    model.shell(client_unit, &format!("systemd-run --collect --unit watch bash -c '{watch}'"));
     wait_until("the watch to deliver a write", || {
         model.etcdctl(UNIT, "put /watched value");
-        model.shell(OTHER_UNIT, &format!("cat /run/watched-{action} || true")).contains("value")
+        model.shell(client_unit, &format!("cat /run/watched-{action} || true")).contains("value")
     });
 }

@@ -33,8 +33,8 @@ fn answers_at(listeners: &[SocketAddr], named: &[IpAddr]) -> Vec<SocketAddr> {
     if is_near { near } else { far }
 }
 
-/// Another machine may now have an address that this one once had.
-fn is_here(address: IpAddr) -> bool {
+/// Whether this machine has the address. Another machine may now have one that this machine once had.
+pub fn is_here(address: IpAddr) -> bool {
     address.is_loopback() || UdpSocket::bind((address, 0)).is_ok()
 }
 

@@ -40,24 +40,7 @@ impl PortFilter {
 
     /// Resets the established connections, so that their clients notice at once.
     pub async fn close_connections(&self) -> anyhow::Result<()> {
-        insist(HANDSHAKE_TIME, async || self.reset_established().await).await
-    }
-
-    /// Resets the connections that are established at this moment. This needs no filter.
-    pub async fn reset_established(&self) -> anyhow::Result<()> {
-        let exempt = match self.exempt_address {
-            IpAddr::V4(address) => address.to_string(),
-            IpAddr::V6(address) => format!("[{address}]"),
-        };
-        let port = self.port;
-        let selection =
-            format!("sport = :{port} and not dst 127.0.0.0/8 and not dst [::1] and not dst {exempt}");
-        let arguments = ["--no-header", "--tcp", "--numeric", "state", "established", &selection];
-        Run::new("ss").arg("--kill").args(arguments).output().await?;
-        // ss also succeeds if the kernel cannot close sockets.
-        let remaining = Run::new("ss").args(arguments).output().await?;
-        ensure!(remaining.text().trim().is_empty(), "ss --kill has no effect on this kernel");
-        Ok(())
+        insist(HANDSHAKE_TIME, async || reset_connections(self.port, &[self.exempt_address]).await).await
     }
 
     /// Renews the filter until `work` is done, and then removes it.
@@ -99,6 +82,23 @@ impl PortFilter {
             }}"
         )
     }
+}
+
+/// Resets the connections to this port that are established now, except those from loopback and the exempt addresses.
+pub async fn reset_connections(port: u16, exempt: &[IpAddr]) -> anyhow::Result<()> {
+    let mut selection = format!("sport = :{port} and not dst 127.0.0.0/8 and not dst [::1]");
+    for address in exempt {
+        selection += &match address {
+            IpAddr::V4(address) => format!(" and not dst {address}"),
+            IpAddr::V6(address) => format!(" and not dst [{address}]"),
+        };
+    }
+    let arguments = ["--no-header", "--tcp", "--numeric", "state", "established", &selection];
+    Run::new("ss").arg("--kill").args(arguments).output().await?;
+    // ss also succeeds if the kernel cannot close sockets.
+    let remaining = Run::new("ss").args(arguments).output().await?;
+    ensure!(remaining.text().trim().is_empty(), "ss --kill has no effect on this kernel");
+    Ok(())
 }
 
 /// Deleting a table that does not exist is an error, so the transaction adds it first.
