@@ -94,12 +94,12 @@ async fn rolling<T>(
     if world.etcd.health.values().any(|health| *health == Health::Lagging) {
         check_others(world, kind).await?;
     }
+    if lets_followers_go_first(world, kind) {
+        restart_lock::leave_to_others(world).await;
+    }
     // Do not use this unit's own server: it is about to go down and may come back at another address. The
     // lock could then not be renewed.
     let client = another(world).await?;
-    if lets_followers_go_first(world, kind) {
-        restart_lock::leave_to_others(&client).await;
-    }
     let lock = match restart_lock::take(&client, world).await {
         Ok(Taken::Held(lock)) => Some(lock),
         Ok(Taken::Elsewhere(holder)) => return Err(StepError::Retry(holder.to_string())),

@@ -52,8 +52,9 @@ pub(super) async fn take(client: &Client, world: &World) -> Result<Taken, etcd::
 }
 
 /// Gives the other units time to take the lock, if it is free. An error is left for [`take`] to report.
-pub(super) async fn leave_to_others(client: &Client) {
-    if matches!(client.lock_holder(ClusterLock::Restart.name()).await, Ok(None)) {
+pub(super) async fn leave_to_others(world: &World) {
+    let holder = async { voter(world).await?.lock_holder(ClusterLock::Restart.name()).await };
+    if matches!(holder.await, Ok(None)) {
         tracing::debug!("this member is the raft leader, so the other members may restart first");
         tokio::time::sleep(HEAD_START).await;
     }

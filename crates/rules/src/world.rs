@@ -312,6 +312,12 @@ impl Peers {
 }
 
 impl World {
+    /// Whether Juju has yet to show this unit its relations, which it does only after `install`. A departing unit may
+    /// have none either.
+    pub fn is_new_unit(&self) -> bool {
+        self.peers.relation.is_none() && matches!(self.event, Event::Look(_) | Event::Action(_))
+    }
+
     /// Whether this unit is the leader.
     pub fn leads(&self) -> bool {
         self.leadership == Leadership::Leader

@@ -52,7 +52,7 @@ impl Planned {
     }
 
     /// Whether that comparison must scan the keys, even if the hashes of the members' whole databases are equal. Those
-    /// hashes do not cover etcd's index in memory, so they settle no doubt.
+    /// hashes do not cover etcd's index in memory, so they cannot refute a sign of divergence.
     pub fn needs_scan(self, w: &World) -> bool {
         let has_finding =
             w.etcd.divergence.is_some() || w.peers.all().any(|peer| peer.record.divergence.is_some());

@@ -13,20 +13,17 @@ use etcd_charm_ports::juju::UnitName;
 
 use crate::decide::Next;
 use crate::decide::disasters::manual_restore;
-use crate::event::Event;
 use crate::reason::{DataReason, MembershipReason};
 use crate::step::{Step, StepKind};
 use crate::world::{Data, DataPlace, Host, OwnServer, Owner, World};
 
 /// On a machine with another unit's data, the charm only reports it.
 pub(crate) fn next(w: &World) -> Option<Next> {
-    // Juju shows a new unit its relations only after `install`. A machine that has been used before may have
-    // another application's data, unfinished work and server, and that server lists members that are not this
-    // application's.
-    let is_new = w.peers.relation.is_none() && matches!(w.event, Event::Look(_) | Event::Action(_));
+    // A machine that has been used before may have another application's data, unfinished work and server, and
+    // that server lists members that are not this application's.
     let is_at_work = w.host.member.restore.is_some() || w.host.member.recovery.is_some();
     let has_server = !matches!(w.etcd.own_server, OwnServer::Down);
-    if is_new && (w.host.disk.data != Data::Empty || is_at_work || has_server) {
+    if w.is_new_unit() && (w.host.disk.data != Data::Empty || is_at_work || has_server) {
         return Some(Next::done(MembershipReason::NoPeerRelation));
     }
     let whose = foreign(w)?;
@@ -214,6 +211,7 @@ mod tests {
     use crate::decide::reports::publication::{Publication, publication};
     use crate::decide::rig::worlds::*;
     use crate::decide::{next, why_hook_fails};
+    use crate::event::Event;
     use crate::world::{ConfigFile, Inside, Leadership, Membership, Mounted, Place, Reading, Service};
 
     const FOREIGN: ClusterId = ClusterId(0xf0);

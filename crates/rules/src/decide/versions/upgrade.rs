@@ -23,7 +23,6 @@ use super::{v2_cleanup, version_skew};
 use crate::decide::Next;
 use crate::decide::data::ownership;
 use crate::decide::wording::{awaited_turn, given_up};
-use crate::event::Event;
 use crate::reason::{Obstacle, Reason, StartReason, VersionReason};
 use crate::remedy::Remedy;
 use crate::step::{Step, StepKind};
@@ -52,9 +51,7 @@ struct Target<'a> {
 /// be missing, and its service must not be started on data that is being copied.
 pub(crate) fn unfinished(w: &World) -> Option<Next> {
     let pending = w.host.software.pending_upgrade.as_ref()?;
-    // A new unit sees its relation only after `install`, a departing one perhaps not any more.
-    let is_new = w.peers.relation.is_none() && matches!(w.event, Event::Look(_) | Event::Action(_));
-    if is_new || w.had_another_owner() {
+    if w.is_new_unit() || w.had_another_owner() {
         return Some(ownership::claim(w).unwrap_or_else(|| Next::done(StartReason::EarlierUpgrade)));
     }
     Some(match w.attempts.failed(StepKind::ResumeUpgrade) {
