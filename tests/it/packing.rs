@@ -229,7 +229,7 @@ fn dispatch_starts_without_any_other_file() {
     assert!(message.contains("JUJU_"), "it does not say what is missing: {message}");
 }
 
-/// As `juju exec` would run them: Juju does not say which hook it is.
+/// As `juju exec` would run them: Juju names its own action, and no hook.
 #[test]
 fn a_link_does_what_its_name_says() {
     let folder = folder_with_dispatch();
@@ -238,7 +238,12 @@ fn a_link_does_what_its_name_says() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         symlink("../dispatch", path).unwrap();
     }
-    let session = [("JUJU_VERSION", "3.6.0"), ("JUJU_UNIT_NAME", "etcd/0"), ("JUJU_CHARM_DIR", "/")];
+    let session = [
+        ("JUJU_VERSION", "3.6.0"),
+        ("JUJU_UNIT_NAME", "etcd/0"),
+        ("JUJU_CHARM_DIR", "/"),
+        ("JUJU_ACTION_NAME", "juju-exec"),
+    ];
     let run = |program: &str| run_alone(folder.path(), program, &session);
     assert_eq!(run("/dispatch").0, Some(0), "no hook, nothing to do");
     assert_eq!(run("/hooks/remove").0, Some(0), "there are no keys to delete");

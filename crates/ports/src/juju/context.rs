@@ -9,6 +9,9 @@ use anyhow::{Context as _, Result, anyhow};
 use super::names::{NameError, RelationId, UnitName};
 use super::proxies::{self, Proxies};
 
+/// The names of the action as which Juju runs a command of `juju exec --unit`. Juju 2.9 uses the second name.
+const EXEC_ACTIONS: [&str; 2] = ["juju-exec", "juju-run"];
+
 /// The agent's version, from `JUJU_VERSION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 #[display("{major}.{minor}.{patch}")]
@@ -83,7 +86,7 @@ pub struct Context {
     /// What Juju asked for, as a path (`hooks/NAME`, `actions/NAME`) or, before Juju 2.8 and if this program
     /// was run by its link, as a bare hook name; empty in `juju exec`.
     pub hook: String,
-    /// The action's name.
+    /// The name of one of the charm's actions. The action as which Juju runs `juju exec` does not count.
     pub action_name: Option<String>,
     /// In relation hooks.
     pub relation: Option<RelationContext>,
@@ -115,7 +118,8 @@ impl Context {
         let var = |name: &str| vars(name).filter(|value| !value.is_empty());
         let absent = |name: &str| format!("cannot run outside a Juju hook: {name} is not set");
         let dispatch_path = var("JUJU_DISPATCH_PATH");
-        let action_name = var("JUJU_ACTION_NAME").or_else(|| match &dispatch_path {
+        let named_action = var("JUJU_ACTION_NAME").filter(|name| !EXEC_ACTIONS.contains(&name.as_str()));
+        let action_name = named_action.or_else(|| match &dispatch_path {
             Some(path) => path.strip_prefix("actions/").map(ToOwned::to_owned),
             None => linked_from("actions", argv0),
         });
@@ -289,6 +293,22 @@ mod tests {
         assert_eq!(called_by("hooks/stop", &dispatched), action("actions/health", "health"));
         let named = [("JUJU_ACTION_NAME", "health")];
         assert_eq!(called_by("actions/health", &named), action("", "health"));
+    }
+
+    #[test]
+    fn juju_exec_is_not_an_action_of_the_charm() {
+        for name in ["juju-exec", "juju-run"] {
+            let exec = [("JUJU_ACTION_NAME", name), ("JUJU_HOOK_NAME", "")];
+            let by_link = parse(&exec, "hooks/update-status").unwrap();
+            assert_eq!((by_link.hook.as_str(), by_link.action_name), ("update-status", None));
+
+            let with_path = [&exec[..], &[("JUJU_DISPATCH_PATH", "hooks/update-status")]].concat();
+            let by_path = parse(&with_path, "./dispatch").unwrap();
+            assert_eq!((by_path.hook.as_str(), by_path.action_name), ("hooks/update-status", None));
+
+            assert_eq!(parse(&exec, "actions/health").unwrap().action_name.as_deref(), Some("health"));
+            assert_eq!(parse(&exec, "./dispatch").unwrap().action_name, None);
+        }
     }
 
     #[test]
