@@ -34,6 +34,18 @@ pub fn health_tells_the_truth(model: &Model, kind: Kind) {
     assert_as_documented(model, "etcd/1", "A lost quorum");
 }
 
+/// Statuses and the manual advise the first command, and Juju's users know the second.
+pub fn exec_runs_update_status(model: &Model) {
+    let updates_the_status = |command: &str| {
+        model.exec("etcd/0", "status-set blocked outdated; rm -f /run/etcd-charm.status");
+        model.exec("etcd/0", command);
+        let shown = model.shown("etcd/0");
+        assert!(shown.contains("Healthy with"), "{command}: {shown}");
+    };
+    updates_the_status("hooks/update-status");
+    updates_the_status("JUJU_DISPATCH_PATH=hooks/update-status ./dispatch");
+}
+
 /// Charmed Kubernetes' own test looks for these words in the summary.
 pub fn the_cis_benchmark_finds_only_what_is_wrong(model: &Model) {
     let summary = || model.run_action("etcd/0", &["cis-benchmark"])["summary"].as_str().unwrap().to_owned();

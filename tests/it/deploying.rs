@@ -39,6 +39,7 @@ fn three_units_form_a_cluster_without_update_status(kind: Kind) {
     the_members_are_up_and_know_each_other(&model, kind);
     keys_are_private(&model);
     a_healthy_check_costs_one_tool_call(&model);
+    actions::exec_runs_update_status(&model);
     actions::credentials_are_packed_privately_and_work(&model);
     actions::etcdctl_takes_flags_beside_its_variables(&model);
     actions::etcdctl_works_with_sudo_and_yields_to_another(&model);

@@ -78,13 +78,17 @@ fn add_subject(model: &Model, context: &Context, variables: &mut BTreeMap<String
     let mut set = |name: &str, value: &str| {
         variables.insert(name.to_owned(), value.to_owned());
     };
-    if let Some(action) = &context.action {
-        let id = action.task.to_string();
-        set("JUJU_ACTION_NAME", &action.name);
-        set("JUJU_ACTION_UUID", &id);
-        set("JUJU_ACTION_TAG", &format!("action-{id}"));
-    }
-    let Some(hook) = &context.hook else { return };
+    let Some(hook) = &context.hook else {
+        let (name, task) = match &context.action {
+            Some(action) => (action.name.as_str(), action.task),
+            // Juju runs `exec` as an action. Here, its task does not exist yet, and would follow the next operation.
+            None => (model.version.exec_action(), model.sequence.tasks + 2),
+        };
+        set("JUJU_ACTION_NAME", name);
+        set("JUJU_ACTION_UUID", &task.to_string());
+        set("JUJU_ACTION_TAG", &format!("action-{task}"));
+        return;
+    };
     if let Some(relation) = &hook.relation {
         set("JUJU_RELATION", &relation.endpoint);
         set("JUJU_RELATION_ID", &format!("{}:{}", relation.endpoint, relation.id));

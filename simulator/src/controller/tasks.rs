@@ -87,7 +87,7 @@ pub fn record_exec(engine: &Engine, target: String, results: Value) -> Result<Va
         let task = Task {
             id: id.to_string(),
             unit: target,
-            action: "juju-exec".to_owned(),
+            action: model.version.exec_action().to_owned(),
             status: "completed".to_owned(),
             results,
             completed: format_time(model.now_ms()),

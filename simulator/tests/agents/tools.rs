@@ -27,6 +27,8 @@ fn tools_answer_like_jujus_own() {
             "ERROR invalid status \"error\", expected one of [maintenance blocked waiting active]\n2\n",
         ),
         ("action-get; echo $?", "ERROR not running an action\n1\n"),
+        ("echo \"[$JUJU_HOOK_NAME] [${JUJU_DISPATCH_PATH-unset}]\"", "[] [unset]\n"),
+        ("test \"$JUJU_ACTION_TAG\" = \"action-${JUJU_ACTION_UUID:?}\"; echo $?", "0\n"),
         ("network-get cluster --bind-address", "10.213.0.10\n"),
         ("network-get other; echo $?", "ERROR no network config found for binding \"other\"\n1\n"),
         ("echo 'k: 1.50' | relation-set -r 0 --file -; relation-get -r 0 k web/0", "1.50\n"),
@@ -73,6 +75,8 @@ fn tools_databags_and_results_depend_on_the_juju_version() {
             (leader_get, secrets, true),
             "{version}"
         );
+        let exec_action = if version == "2.9" { "juju-run\n" } else { "juju-exec\n" };
+        assert_eq!(lab.exec("web/0", "echo $JUJU_ACTION_NAME"), exec_action, "{version}");
         let bag = lab.exec("web/0", "relation-get -r 0 - web/1");
         assert_eq!(bag.contains("private-address"), private, "{version}: {bag}");
         let results = lab.must(&["run", "web/0", "act", "--format", "json"]);
