@@ -33,8 +33,9 @@ parts:
       bin/dispatch: dispatch
     override-build: |
       craftctl default
-      # Unlike `make charm`, leave out hooks/ and actions/: charmcraft would pack a copy of the binary for every link,
-      # and Juju prefers dispatch anyway.
+      # Unlike `make charm`, leave out the links in hooks/ and actions/: charmcraft would pack a copy of the binary for
+      # each, and Juju prefers dispatch anyway. A script replaces the one link that statuses tell operators to run.
+      install -D scripts/update-status-hook "$CRAFT_PART_INSTALL/hooks/update-status"
       scripts/notices >"$CRAFT_PART_INSTALL/THIRD-PARTY-NOTICES"
   files:
     plugin: dump

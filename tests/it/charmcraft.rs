@@ -8,7 +8,7 @@ use crate::PROJECT;
 use crate::sim::{given, run_script};
 
 /// A program with the charm's names and with what makes its build hard: a procedural macro, a feature of a
-/// dependency, and protoc. It prints how it was built.
+/// dependency, and protoc. It prints how it was built, or else the hook that it was asked to run.
 const MINIATURE: &str = r#"
 rm -r Cargo.* crates src tests
 mkdir src tracing
@@ -38,6 +38,9 @@ fn main() {
 END
 cat >src/main.rs <<'END'
 fn main() {
+    if let Ok(hook) = std::env::var("JUJU_DISPATCH_PATH") {
+        return print!("{hook}");
+    }
     let is_static = cfg!(target_feature = "crt-static");
     print!("static={is_static} quiet={} own_protoc={}", tracing::is_quiet!(), env!("OWN_PROTOC"));
 }
@@ -79,8 +82,9 @@ fn pack_with_charmcraft(project: &Path) -> PathBuf {
     let charm = project.with_file_name("by-charmcraft.charm");
     let unpacked = unpack(&charm);
     assert_eq!(
-        run_script(&unpacked, "echo *", &[]),
-        "LICENSE README.md THIRD-PARTY-NOTICES actions.yaml config.yaml dispatch icon.svg manifest.yaml metadata.yaml\n"
+        run_script(&unpacked, "echo * hooks/*", &[]),
+        "LICENSE README.md THIRD-PARTY-NOTICES actions.yaml config.yaml dispatch hooks icon.svg manifest.yaml \
+         metadata.yaml hooks/update-status\n"
     );
     for name in ["actions.yaml", "config.yaml", "metadata.yaml"] {
         assert!(fs::read(unpacked.join(name)).unwrap() == fs::read(project.join(name)).unwrap(), "{name}");
@@ -104,6 +108,7 @@ fn charmcraft_builds_as_make_charm_does() {
     let project = copy_of_the_project(scratch.path());
     run_script(&project, MINIATURE, &[]);
     let by_charmcraft = pack_with_charmcraft(&project).with_extension("");
+    assert_eq!(run_script(&by_charmcraft, "hooks/update-status", &[]), "hooks/update-status");
     run_script(
         &project,
         "unset CARGO_TARGET_DIR PROTOC; scripts/pack; mv etcd_*.charm ../by-make.charm",
@@ -154,6 +159,7 @@ mod full {
         model.etcdctl("etcd/0", "put packed-by charmcraft");
         assert_eq!(model.get("etcd/0", "packed-by"), "charmcraft");
         model.run_action("etcd/0", &["health"]);
+        crate::actions::exec_runs_update_status(&model);
         model.assert_no_hook_failed();
     }
 }
