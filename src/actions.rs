@@ -229,7 +229,8 @@ impl Action {
         read.await.context("cannot read the action's parameters")
     }
 
-    /// Blanks around a text do not count, unless it names keys. An empty text means the default.
+    /// Blanks around a text do not count, unless it names keys. An empty text means the default. A boolean or a number
+    /// may arrive as text.
     fn with(&self, given: Map<String, Value>) -> Result<Action> {
         let mut all = serde_json::to_value(self)?;
         for (name, value) in given {
@@ -237,11 +238,22 @@ impl Action {
             let value =
                 text.map(|text| Value::from(etcd_charm_rules::options::typed::bare(text))).unwrap_or(value);
             if !value.is_null() && value != "" && name != "action" {
-                all[&name] = value;
+                all[&name] = parse_as_type_of(&all[&name], &value).unwrap_or(value);
                 Action::deserialize(&all).context(name)?;
             }
         }
         Ok(serde_json::from_value(all)?)
+    }
+}
+
+/// The boolean or number that a text spells, if the parameter's default has that type. Juju 4 may store every parameter
+/// as text, in Go's format: `true`, `30` or `1e+06`.
+fn parse_as_type_of(default: &Value, given: &Value) -> Option<Value> {
+    let text = given.as_str()?;
+    match default {
+        Value::Bool(_) => text.parse().ok().map(Value::Bool),
+        Value::Number(_) => text.parse().ok().map(Value::Number),
+        _ => None,
     }
 }
 
@@ -299,6 +311,53 @@ mod tests {
         let action = "restore-keys".parse::<Action>().unwrap().with(given.as_object().unwrap().clone());
         let read = serde_json::to_value(action.unwrap()).unwrap();
         assert_eq!([&read["prefix"], &read["key"]], ["job ", "'a'"]);
+    }
+
+    /// The value that an action reads for one parameter, or its refusal.
+    fn read(action: &str, parameter: &str, given: Value) -> Result<Value, String> {
+        let read = action.parse::<Action>().unwrap().with(Map::from_iter([(parameter.to_owned(), given)]));
+        let read = read.map_err(|error| format!("{error:#}"))?;
+        Ok(serde_json::to_value(read).unwrap()[parameter].clone())
+    }
+
+    #[test]
+    fn every_parameter_in_actions_yaml_means_the_same_as_text() {
+        let actions: Map<String, Value> =
+            etcd_charm_ports::yaml::from_str(include_str!("../actions.yaml")).unwrap();
+        for (action, declared) in &actions {
+            for (parameter, schema) in declared["params"].as_object().into_iter().flatten() {
+                let place = format!("{action} {parameter}");
+                let from_text = |text: &str| read(action, parameter, json!(text));
+                let assert_refused = |text: &str| {
+                    let refusal = from_text(text).expect_err(&place);
+                    let expected = format!("{parameter}: invalid type: string \"{text}\"");
+                    assert!(refusal.starts_with(&expected), "{place}: {refusal}");
+                };
+                match schema["type"].as_str() {
+                    Some("boolean") => {
+                        assert_eq!(from_text("true"), Ok(json!(true)), "{place}");
+                        assert_eq!(from_text("false"), Ok(json!(false)), "{place}");
+                        ["yes", "1", "flase"].into_iter().for_each(assert_refused);
+                    }
+                    Some("integer" | "number") => {
+                        assert_eq!(from_text("30"), Ok(json!(30)), "{place}");
+                        assert_eq!(from_text("1e+06"), Ok(json!(1e6)), "{place}");
+                        ["true", "30d", "NaN"].into_iter().for_each(assert_refused);
+                    }
+                    Some("string") if schema["enum"].is_array() => {}
+                    Some("string") => {
+                        assert_eq!(from_text("true"), Ok(json!("true")), "{place}");
+                        assert_eq!(from_text("30"), Ok(json!("30")), "{place}");
+                    }
+                    _ => {
+                        assert_eq!(schema["type"], json!(["string", "integer"]), "{place} has a new type");
+                        let revision = |text| compact::revision(&from_text(text).unwrap()).unwrap();
+                        assert_eq!(revision("30"), Some(30), "{place}");
+                        assert_eq!(revision("1e+06"), Some(1_000_000), "{place}");
+                    }
+                }
+            }
+        }
     }
 
     #[test]
