@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
-use etcd_charm::{actions, monitor, reconcile};
+use etcd_charm::{actions, monitor, publish, reconcile};
 use etcd_charm_backups::{cli, service};
 use etcd_charm_ports::juju::{self, Context, LogBuffer, StandardOutput, Tools};
 use etcd_charm_rules::event::Event;
@@ -54,6 +54,10 @@ async fn run() -> Result<()> {
         Event::Nothing(_) => Ok(()),
         Event::Removed => {
             reconcile::removal::run(&context).await;
+            Ok(())
+        }
+        Event::UnusedSecretRevision => {
+            publish::secrets::remove_unused_revision(&context, &tools).await;
             Ok(())
         }
         Event::Action(name) => actions::run(&name, &context, &tools).await,

@@ -59,9 +59,6 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
             }
         }
     };
-    if let Some((id, revision)) = context.unused_secret.as_ref().filter(|_| world.leads()) {
-        publish::secrets::remove(id, Some(*revision), tools).await;
-    }
     last_status::remember(&LastStatus::of(&world, &reason));
     fast_path::remember(&world, &reason, tools);
     if let Err(error) = daily::after(&event, &world, tools).await {

@@ -5,7 +5,7 @@
 //! first. A hook that finds it there leaves it out, and lets the next one try again.
 
 use anyhow::{Result, ensure};
-use etcd_charm_ports::juju::{Databag, RelationId, Tools};
+use etcd_charm_ports::juju::{Context, Databag, RelationId, Tools};
 use etcd_charm_ports::tls;
 use etcd_charm_rules::relations::access::{Answer, Grant};
 use etcd_charm_rules::state::StateFile;
@@ -90,8 +90,19 @@ fn with_model(id: &str, model: &str) -> String {
     format!("secret://{model}/{bare}")
 }
 
+/// The whole `secret-remove` hook. It must not also update the relations: when a hook removes a revision, Juju discards
+/// that hook's other changes to the same secret.
+pub async fn remove_unused_revision(context: &Context, tools: &Tools) {
+    let Some((id, revision)) = &context.unused_secret else { return };
+    match tools.is_leader().await {
+        Ok(true) => remove(id, Some(*revision), tools).await,
+        Ok(false) => {}
+        Err(error) => tracing::warn!(%error, "could not remove a secret revision that is no longer used"),
+    }
+}
+
 /// Removes a secret of this application's, or one revision of it. A failure only leaves it there.
-pub async fn remove(id: &str, revision: Option<u64>, tools: &Tools) {
+pub(super) async fn remove(id: &str, revision: Option<u64>, tools: &Tools) {
     let removed = async {
         let Some(latest) = tools.secret_revision(id).await? else { return Ok(()) };
         // Some releases of Juju 3 remove every revision whose number begins with these digits.

@@ -23,6 +23,9 @@ pub enum Event {
     /// The unit has left, and this is its last hook: no later one can need its member.
     #[display("remove")]
     Removed,
+    /// No consumer reads one revision of a secret any more.
+    #[display("secret-remove")]
+    UnusedSecretRevision,
     /// The operator is about to upgrade this machine's Ubuntu.
     #[display("pre-series-upgrade")]
     BeforeSeriesUpgrade,
@@ -79,6 +82,7 @@ impl Event {
             "pre-series-upgrade" => Event::BeforeSeriesUpgrade,
             "post-series-upgrade" => Event::AfterSeriesUpgrade,
             "remove" => Event::Removed,
+            "secret-remove" => Event::UnusedSecretRevision,
             "collect-metrics" | "meter-status-changed" | "" => Event::Nothing(name.to_owned()),
             _ => Event::Look(name.to_owned()),
         }
@@ -115,6 +119,7 @@ mod tests {
             ("hooks/data-storage-detaching", false, Event::Detaching("data-storage-detaching".into())),
             ("hooks/stop", false, Event::Leaving(LeavingHook::Stop)),
             ("hooks/remove", false, Event::Removed),
+            ("hooks/secret-remove", false, Event::UnusedSecretRevision),
             ("hooks/cluster-relation-departed", false, Event::Look("cluster-relation-departed".into())),
             ("hooks/cluster-relation-departed", true, Event::Leaving(LeavingHook::PeerDeparted)),
             ("hooks/db-relation-departed", true, Event::Leaving("db-relation-departed".into())),
