@@ -22,7 +22,7 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<Ac
     if access.authorities.is_none() || !world.writes_for_application() {
         return Ok(None);
     }
-    let (mut trouble, mut ended) = (None, Vec::new());
+    let (mut trouble, mut secrets_to_keep) = (None, None);
     for step in last_steps::all(world, &access) {
         match step {
             LastStep::Sign { grant, name, ca } => {
@@ -47,7 +47,7 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<Ac
                     }
                 }
             }
-            LastStep::RemoveSecret(id) => ended.push(id),
+            LastStep::RemoveSecretsExcept(in_use) => secrets_to_keep = Some(in_use),
         }
     }
     let before = std::mem::replace(&mut world.juju.peers.access, access);
@@ -64,8 +64,10 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<Ac
     if !before.retired.is_empty() && !world.is_rotating() {
         tracing::info!("The CA rotation has finished: no member trusts the old CAs");
     }
-    for id in ended {
-        secrets::remove(&id, None, tools).await;
+    if let Some(in_use) = secrets_to_keep
+        && let Err(error) = secrets::remove_left_over(&in_use, tools).await
+    {
+        tracing::warn!(%error, "could not look for secrets that are no longer used");
     }
     Ok(trouble)
 }

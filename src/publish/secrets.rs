@@ -5,24 +5,29 @@
 //! first. A hook that finds it there leaves it out, and lets the next one try again.
 
 use anyhow::{Result, ensure};
-use etcd_charm_ports::juju::{Context, Databag, RelationId, Tools};
-use etcd_charm_ports::tls;
+use etcd_charm_ports::juju::{Context, Databag, RelationId, ToolError, Tools, bare_secret_id};
 use etcd_charm_rules::relations::access::{Answer, Grant};
 use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::step::SecretsInUse;
 
 /// How many notes are kept. One hook answers at most 100 requests, and removes two secrets for each that has ended.
 const NOTES_MAX: usize = 400;
 
-/// Whether this request to Juju is not noted yet. A new request is noted; a noted one is forgotten, so that the next
-/// attempt counts as the first again.
-fn is_first_attempt(request: String) -> Result<bool> {
+/// Notes a request that this hook is about to make to Juju.
+fn note(request: String) -> Result<()> {
     let mut all: Vec<String> = StateFile::SecretRequests.record()?.unwrap_or_default();
-    let count = all.len();
-    all.retain(|other| *other != request);
-    let is_first = all.len() == count;
-    all.splice(..0, is_first.then_some(request));
+    all.insert(0, request);
     all.truncate(NOTES_MAX);
-    StateFile::SecretRequests.write_record(&all).map(|()| is_first)
+    StateFile::SecretRequests.write_record(&all)
+}
+
+/// Whether an earlier hook has noted this request. The note is removed, so that the next hook tries again.
+fn take_note(request: &str) -> Result<bool> {
+    let mut all: Vec<String> = StateFile::SecretRequests.record()?.unwrap_or_default();
+    let Some(position) = all.iter().position(|other| other == request) else { return Ok(false) };
+    all.remove(position);
+    StateFile::SecretRequests.write_record(&all)?;
+    Ok(true)
 }
 
 /// A granted request on `etcd-client`.
@@ -38,56 +43,66 @@ pub(super) struct Request<'a> {
 }
 
 /// Writes the two secrets that answer a request. A request keeps the same secrets, since consumers take new ones to
-/// mean a new user. If a first answer fails, it leaves no secrets behind.
+/// mean a new user.
 pub(super) async fn answer(request: &Request<'_>, contents: &[Databag; 2], tools: &Tools) -> Result<Answer> {
-    let before = request.grant.answer.as_ref();
-    let mut secrets = before.map(|answer| answer.secrets.clone()).unwrap_or_default();
-    if before.is_some() {
-        for (id, content) in secrets.iter().zip(contents) {
-            tools.secret_set(id, content).await?;
+    let secrets = match &request.grant.answer {
+        Some(before) => {
+            for (id, content) in before.secrets.iter().zip(contents) {
+                tools.secret_set(id, content).await?;
+            }
+            before.secrets.clone()
         }
-    } else if let Err(error) = share(request, contents, &mut secrets, tools).await {
-        for id in secrets.iter().filter(|id| !id.is_empty()) {
-            tools.secret_remove(id, None).await?;
-        }
-        return Err(error);
-    }
+        None => share(request, contents, tools).await?,
+    };
     Ok(Answer { secrets, digest: Answer::digest(contents) })
 }
 
-/// Creates the two secrets, puts their ids into `ids`, and lets the relation read them. Up to 3.6 Juju keeps the
-/// secrets of a hook whose end it has refused, so they are found again by their labels.
-async fn share(
-    request: &Request<'_>,
-    contents: &[Databag; 2],
-    ids: &mut [String; 2],
-    tools: &Tools,
-) -> Result<()> {
-    for ((id, content), kind) in ids.iter_mut().zip(contents).zip(["user", "tls"]) {
-        let label = format!("etcd-client.{:.16}.{kind}", tls::serial_for(request.key));
-        *id = tools.secret_put(&label, content).await?;
-        if let Some(model) = request.model {
-            *id = with_model(id, model);
-        }
-    }
+/// Creates the two secrets, lets the relation read them, and returns their ids. A hook cannot take a new secret back, so
+/// the checks come first. The secrets of a failed attempt are found by their labels: the next attempt uses them, or
+/// [`remove_left_over`] removes them once the request has ended.
+async fn share(request: &Request<'_>, contents: &[Databag; 2], tools: &Tools) -> Result<[String; 2]> {
     // Not every Juju says that a relation is ending, and its removal may begin later in this hook.
     let is_ending = tools.is_broken(request.relation.endpoint(), &request.grant.owner).await.unwrap_or(false);
     ensure!(!is_ending, "its relation is being removed");
+    let attempt = format!("grant {} {}", request.key, request.epoch);
     ensure!(
-        is_first_attempt(format!("grant {} {}", request.key, request.epoch))?,
+        !take_note(&attempt)?,
         "an earlier hook failed after it responded to this request; a later hook will retry"
     );
-    for id in ids {
+    let [user_label, tls_label] = Answer::labels(request.key);
+    let [user, tls] = contents;
+    // Older releases of Juju refuse a long CA chain. No secret is left behind if that one comes first.
+    let tls_id = tools.secret_put(&tls_label, tls).await?;
+    let user_id = tools.secret_put(&user_label, user).await?;
+    let ids = [user_id, tls_id].map(|id| match request.model {
+        Some(model) => with_model(&id, model),
+        None => id,
+    });
+    note(attempt)?;
+    for id in &ids {
         tools.secret_grant(id, request.relation).await?;
     }
-    Ok(())
+    Ok(ids)
 }
 
 /// A consumer in another model finds a secret only as `secret://MODEL/ID`. Juju prints that form for a new secret, but
 /// only the bare id for one that is found by its label.
 fn with_model(id: &str, model: &str) -> String {
-    let bare = id.rsplit([':', '/']).next().unwrap_or(id);
-    format!("secret://{model}/{bare}")
+    format!("secret://{model}/{}", bare_secret_id(id))
+}
+
+/// Removes the secrets of requests that have ended. They are found by their labels, because the access list has no ids
+/// for a request that ended without an answer.
+pub(super) async fn remove_left_over(in_use: &SecretsInUse, tools: &Tools) -> Result<(), ToolError> {
+    for id in tools.secret_ids().await? {
+        if in_use.has_id(&id) {
+            continue;
+        }
+        if tools.secret_label(&id).await?.is_some_and(|label| in_use.is_left_over(&label)) {
+            remove(&id, None, tools).await;
+        }
+    }
+    Ok(())
 }
 
 /// The whole `secret-remove` hook. It must not also update the relations: when a hook removes a revision, Juju discards
@@ -102,12 +117,14 @@ pub async fn remove_unused_revision(context: &Context, tools: &Tools) {
 }
 
 /// Removes a secret of this application's, or one revision of it. A failure only leaves it there.
-pub(super) async fn remove(id: &str, revision: Option<u64>, tools: &Tools) {
+async fn remove(id: &str, revision: Option<u64>, tools: &Tools) {
     let removed = async {
         let Some(latest) = tools.secret_revision(id).await? else { return Ok(()) };
         // Some releases of Juju 3 remove every revision whose number begins with these digits.
         let is_safe = revision.is_none_or(|old| !latest.to_string().starts_with(&old.to_string()));
-        if is_safe && is_first_attempt(format!("remove {id} {}", revision.unwrap_or_default()))? {
+        let attempt = format!("remove {id} {}", revision.unwrap_or_default());
+        if is_safe && !take_note(&attempt)? {
+            note(attempt)?;
             tools.secret_remove(id, revision).await?;
         }
         anyhow::Ok(())

@@ -15,7 +15,7 @@ mod tools;
 pub use context::{Context, JujuVersion};
 pub use log::{LogBuffer, StandardOutput, complain};
 pub use memory::{Answers, Memory};
-pub use names::{RelationId, UnitName};
+pub use names::{RelationId, UnitName, bare_secret_id};
 pub use network::{Bound, Host, Network};
 pub use proxies::Proxies;
 pub use shown::line as one_line;

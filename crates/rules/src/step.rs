@@ -12,7 +12,7 @@ pub use error::StepError;
 use etcd_charm_ports::etcd::{Channel, ClusterId, Member, MemberId, Minor, Settings, UserChange, Version};
 use etcd_charm_ports::host::Release;
 use etcd_charm_ports::juju::Proxies;
-pub use last::LastStep;
+pub use last::{LastStep, SecretsInUse};
 
 use crate::options::WantedRelease;
 use crate::relations::authority::Client;

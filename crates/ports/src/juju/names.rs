@@ -108,6 +108,11 @@ impl FromStr for RelationId {
     }
 }
 
+/// A secret's ID without its prefix. Juju prints an ID as `secret://MODEL/ID`, as `secret:ID` or bare.
+pub fn bare_secret_id(id: &str) -> &str {
+    id.rsplit([':', '/']).next().unwrap_or(id)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -71,6 +71,9 @@ pub enum ToolErrorKind {
     /// The private file that passes a secret to the tool could not be created.
     #[error("its input file cannot be written")]
     PrivateFile(#[source] std::io::Error),
+    /// The tool was not run, because some releases of Juju 4 reject a hook that adds a secret and removes it again.
+    #[error("this hook has added the secret, so only a later hook can remove it")]
+    NewSecret,
 }
 
 impl std::error::Error for ToolError {
@@ -122,12 +125,19 @@ pub struct Tools {
     private_directory: PathBuf,
     /// What earlier hooks learned from Juju; `None` in an action.
     memory: Option<Arc<Mutex<Memory>>>,
+    /// The bare IDs of the secrets that this run has added.
+    added_secrets: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Default for Tools {
     /// The tools that Juju has put on `PATH` for this hook.
     fn default() -> Tools {
-        Tools { directory: None, private_directory: PathBuf::from("/run"), memory: None }
+        Tools {
+            directory: None,
+            private_directory: PathBuf::from("/run"),
+            memory: None,
+            added_secrets: Arc::default(),
+        }
     }
 }
 
@@ -136,7 +146,7 @@ impl Tools {
     #[cfg(any(test, feature = "testing"))]
     pub fn with_path(directory: impl Into<PathBuf>) -> Tools {
         let directory = directory.into();
-        Tools { private_directory: directory.clone(), directory: Some(directory), memory: None }
+        Tools { private_directory: directory.clone(), directory: Some(directory), ..Tools::default() }
     }
 
     /// Whether this unit is the leader, and then for at least the next 30 s. The exit code is meaningless.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_ports::juju::Databag;
-use etcd_charm_ports::tls::{Certificate, shows_only};
+use etcd_charm_ports::tls::{Certificate, serial_for, shows_only};
 use serde::{Deserialize, Serialize};
 
 use super::Changes;
@@ -153,6 +153,14 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// How the label of every answer's secret begins, in all releases of the charm.
+    pub const LABEL_PREFIX: &str = "etcd-client.";
+
+    /// The labels of the two secrets for the grant with this key.
+    pub fn labels(key: &str) -> [String; 2] {
+        ["user", "tls"].map(|kind| format!("{}{:.16}.{kind}", Answer::LABEL_PREFIX, serial_for(key)))
+    }
+
     /// The digest of this content.
     pub fn digest(contents: &[Databag; 2]) -> String {
         hex(sha256(serde_json::json!(contents).to_string()))

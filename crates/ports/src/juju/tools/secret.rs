@@ -2,10 +2,12 @@
 //! file that it is given, so the content goes into a file that only this user can read and that is deleted
 //! when the call ends.
 
+use std::collections::BTreeSet;
 use std::io::Write;
+use std::sync::{MutexGuard, PoisonError};
 
 use super::{Databag, ToolError, ToolErrorKind, Tools, finish, parse};
-use crate::juju::names::RelationId;
+use crate::juju::names::{RelationId, bare_secret_id};
 
 impl Tools {
     /// Adds a secret that the application owns: only the leader can add and change it, every unit can read
@@ -14,7 +16,10 @@ impl Tools {
     /// Returns its id.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-add/>
     pub async fn secret_add(&self, label: &str, content: &Databag) -> Result<String, ToolError> {
-        self.write_secret("secret-add", &["--owner", "application", "--label", label], content).await
+        let id =
+            self.write_secret("secret-add", &["--owner", "application", "--label", label], content).await?;
+        self.added_secrets().insert(bare_secret_id(&id).to_owned());
+        Ok(id)
     }
 
     /// Creates a new revision with this content.
@@ -53,6 +58,20 @@ impl Tools {
         Ok(secrets.unwrap_or_default().keys().next().map(|id| format!("secret:{id}")))
     }
 
+    /// The IDs of all owned secrets, including `secret:`.
+    /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-ids/>
+    pub async fn secret_ids(&self) -> Result<Vec<String>, ToolError> {
+        let ids = self.ask("secret-ids", [], parse::list).await?;
+        Ok(ids.iter().map(|id| format!("secret:{}", bare_secret_id(id))).collect())
+    }
+
+    /// The label of an owned secret; `None` if there is no such secret.
+    pub async fn secret_label(&self, id: &str) -> Result<Option<String>, ToolError> {
+        let secrets = found(self.ask("secret-info-get", [id], parse::map).await)?;
+        let label = |info: &serde_json::Value| info.get("label")?.as_str().map(ToOwned::to_owned);
+        Ok(secrets.unwrap_or_default().values().find_map(label))
+    }
+
     /// The latest revision of an owned secret; `None` if there is no such secret.
     pub async fn secret_revision(&self, id: &str) -> Result<Option<u64>, ToolError> {
         let secrets = found(self.ask("secret-info-get", [id], parse::map).await)?;
@@ -65,11 +84,19 @@ impl Tools {
         self.tell("secret-grant", [id, "-r", &relation.to_string()]).await
     }
 
-    /// Removes one revision of a secret, or else all of it.
+    /// Removes one revision of a secret, or else all of it. Either way, Juju discards this run's other changes to the
+    /// secret. Fails for a secret that this run has added.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-remove/>
     pub async fn secret_remove(&self, id: &str, revision: Option<u64>) -> Result<(), ToolError> {
+        if self.added_secrets().contains(bare_secret_id(id)) {
+            return Err(ToolError { tool: "secret-remove".to_owned(), kind: ToolErrorKind::NewSecret });
+        }
         let revision = revision.map(|revision| format!("--revision={revision}"));
         self.tell("secret-remove", [id].into_iter().chain(revision.as_deref())).await
+    }
+
+    fn added_secrets(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.added_secrets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn write_secret(&self, tool: &str, args: &[&str], content: &Databag) -> Result<String, ToolError> {
@@ -120,6 +147,18 @@ mod tests {
         assert!(!call.contains("BEGIN"), "{call}");
         let file = call.rsplit('|').next().unwrap();
         assert!(file.starts_with('/') && !std::path::Path::new(file).exists(), "{file}");
+    }
+
+    #[tokio::test]
+    async fn a_run_does_not_remove_a_secret_that_it_has_added() {
+        let fake =
+            FakeTools::new().tool("secret-add", "echo secret://0f3a9c1e/new").tool("secret-remove", "exit 0");
+        let tools = fake.tools();
+        tools.secret_add("ca", &Databag::new()).await.unwrap();
+        let refusal = tools.clone().secret_remove("secret:new", None).await.unwrap_err();
+        assert!(matches!(refusal.kind, ToolErrorKind::NewSecret), "{refusal}");
+        tools.secret_remove("secret:old", None).await.unwrap();
+        assert_eq!(fake.calls()[1..], ["secret-remove|secret:old"]);
     }
 
     #[tokio::test]

@@ -1,23 +1,51 @@
 //! What the leader signs, and which secrets it writes, before it writes the access list.
 
+use etcd_charm_ports::juju::bare_secret_id;
+
 use super::requests;
 use crate::decide::reports::publication::client_urls;
+use crate::event::Event;
 use crate::relations::access::{AccessList, Answer, Holder, successor};
 use crate::relations::etcd_client;
-use crate::step::LastStep;
+use crate::step::{LastStep, SecretsInUse};
 use crate::world::{Related, World};
 
 /// The signatures, the answers on `etcd-client` and the removals of secrets that `access` calls for. `access` is the
 /// access list as the leader is about to write it.
 pub fn all(w: &World, access: &AccessList) -> Vec<LastStep> {
-    let ended = w.peers.access.grants.iter().filter(|(key, _)| !access.grants.contains_key(*key));
-    let secrets = ended.filter_map(|(_, grant)| grant.answer.clone()).flat_map(|answer| answer.secrets);
     let mut all = signatures(access);
     all.extend(requests::relations(w).filter_map(|one| answers(w, access, one)).flatten());
-    all.extend(secrets.map(LastStep::RemoveSecret));
+    if may_have_left_over_secrets(w, access) {
+        all.push(LastStep::RemoveSecretsExcept(secrets_in_use(access)));
+    }
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::enforce_last(w, access, &all);
     all
+}
+
+/// Whether this hook looks for the secrets of ended requests, which costs a few hook tool calls. The access list alone
+/// cannot tell: up to 3.6, Juju keeps the secrets of a hook that it has rejected, but not the grant that the hook wrote.
+fn may_have_left_over_secrets(w: &World, access: &AccessList) -> bool {
+    if !w.version.has_secrets() {
+        return false;
+    }
+    let mut requests = w.peers.access.grants.iter().filter(|(_, grant)| grant.holder == Holder::EtcdClient);
+    if requests.any(|(key, _)| !access.grants.contains_key(key)) {
+        return true;
+    }
+    match &w.event {
+        Event::Look(hook) => hook == "etcd-client-relation-broken",
+        // A full check catches up on the removals that the retry of a failed hook has left out.
+        Event::UpdateStatus => w.options.as_ref().is_ok_and(|options| options.access.by_role),
+        _ => false,
+    }
+}
+
+fn secrets_in_use(access: &AccessList) -> SecretsInUse {
+    let answers = access.grants.values().filter_map(|grant| grant.answer.as_ref());
+    let ids = answers.flat_map(|answer| &answer.secrets).map(|id| bare_secret_id(id).to_owned());
+    let requests = access.grants.iter().filter(|(_, grant)| grant.holder == Holder::EtcdClient);
+    SecretsInUse { ids: ids.collect(), labels: requests.flat_map(|(key, _)| Answer::labels(key)).collect() }
 }
 
 /// A step for each grant that lacks a pair of the current generation, or whose key was lost with the Juju secret. The

@@ -75,7 +75,7 @@ pub(crate) fn record_access(w: &mut World) -> Changes {
                 let answer = Answer { secrets, digest: Answer::digest(&contents) };
                 access.grants.get_mut(&grant).unwrap().answer = Some(answer);
             }
-            LastStep::RemoveSecret(_) => {}
+            LastStep::RemoveSecretsExcept(_) => {}
         }
     }
     w.juju.peers.access = access;

@@ -83,9 +83,10 @@ pub(super) fn check_last(w: &World, access: &AccessList, step: &LastStep) -> Ver
             demand(grant.answer.is_some() || grant.confined.is_some(), "its user does not exist yet")?;
             demand(!format!("{contents:?}").contains("PRIVATE KEY"), "no answer has a key")
         }
-        LastStep::RemoveSecret(id) => {
-            let mut answers = access.grants.values().filter_map(|grant| grant.answer.as_ref());
-            demand(!answers.any(|answer| answer.secrets.contains(id)), "a consumer still reads it")
+        LastStep::RemoveSecretsExcept(in_use) => {
+            let answers = access.grants.values().filter_map(|grant| grant.answer.as_ref());
+            let mut given = answers.flat_map(|answer| &answer.secrets);
+            demand(given.all(|id| in_use.has_id(id)), "a consumer still reads it")
         }
     }
 }
