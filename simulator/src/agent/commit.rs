@@ -75,6 +75,11 @@ fn check_secrets(model: &Model, context: &Context) -> Result<(), String> {
                     ));
                 }
             }
+            SecretChange::Remove { id, .. }
+                if model.version.refuses_removal_of_new_secret() && !model.secrets.contains_key(id) =>
+            {
+                return Err("removing secrets: secret not found".to_owned());
+            }
             SecretChange::Remove { id, revision: Some(revision) } => {
                 if model.secrets.get(id).is_some_and(|secret| !secret.revisions.contains_key(revision)) {
                     return Err(format!("secret revision {id}/{revision} not found"));

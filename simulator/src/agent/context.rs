@@ -37,6 +37,20 @@ pub enum SecretChange {
     Pin { id: String, revision: u64, label: String },
 }
 
+impl SecretChange {
+    /// The secret that the request is about.
+    pub fn id(&self) -> &str {
+        match self {
+            Self::Put(secret) => &secret.id,
+            Self::Remove { id, .. } | Self::Pin { id, .. } => id,
+        }
+    }
+
+    pub fn is_removal(&self) -> bool {
+        matches!(self, Self::Remove { .. })
+    }
+}
+
 /// Whether the machine should restart.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Reboot {

@@ -90,6 +90,11 @@ impl JujuVersion {
         self > Self::V2_9
     }
 
+    /// A hook that adds a secret and removes it again is rejected when it ends, as in Juju 4.0.5.
+    pub fn refuses_removal_of_new_secret(self) -> bool {
+        self == Self::V4_0
+    }
+
     /// Action parameters missing from the schema are rejected unless the schema allows them.
     pub fn refuses_extra_parameters(self) -> bool {
         self == Self::V4_0

@@ -77,6 +77,9 @@ pub(super) fn set(call: &mut Call<'_>) -> Result<Answer, ToolError> {
     let id = given_id(call)?;
     let words = call.parsed.positionals.get(1..).unwrap_or_default().to_vec();
     let content = secret_arguments::content(call, &words)?;
+    managed(call, &id)?;
+    // In Juju, an update cancels this run's removals of the secret's revisions.
+    call.context.secrets.retain(|change| !(change.is_removal() && change.id() == id));
     let mut secret = managed(call, &id)?;
     let now = call.store.read(|model| model.now_ms());
     if let Some(label) = call.parsed.value("label") {
@@ -104,6 +107,8 @@ pub(super) fn remove(call: &mut Call<'_>) -> Result<Answer, ToolError> {
         None => None,
     };
     managed(call, &id)?;
+    // In Juju, a removal discards this run's other changes to the secret, even if it removes only one revision.
+    call.context.secrets.retain(|change| change.is_removal() || change.id() != id);
     call.context.secrets.push(SecretChange::Remove { id, revision });
     Ok(Answer::Nothing)
 }

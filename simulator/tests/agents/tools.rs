@@ -110,6 +110,31 @@ fn actions_report_results_and_failure_messages() {
 }
 
 #[test]
+fn a_removal_and_an_update_of_one_secret_cancel_each_other() {
+    for (version, refuses_new_secret) in [("3.6", false), ("4.0", true)] {
+        let lab = Lab::new(version);
+        lab.deploy("web", "1", &[]);
+        let id = lab.exec("web/0", "secret-add key=first").trim().to_owned();
+        let newest = || lab.exec("web/0", &format!("secret-get {id} key --peek"));
+        let has_revision =
+            |revision: &str| lab.run(&["show-secret", &id, "--reveal", "--revision", revision]).0 == 0;
+        lab.exec("web/0", &format!("secret-set {id} key=second"));
+
+        lab.exec("web/0", &format!("secret-remove {id} --revision 1; secret-set {id} key=third"));
+        assert_eq!(newest(), "third\n", "{version}");
+        assert!(has_revision("1"), "{version}");
+
+        lab.exec("web/0", &format!("secret-set {id} key=lost; secret-remove {id} --revision 1"));
+        assert_eq!(newest(), "third\n", "{version}");
+        assert!(!has_revision("1"), "{version}");
+
+        let (_, _, errors) = lab.run(&["exec", "--unit", "web/0", "secret-remove $(secret-add key=new)"]);
+        assert_eq!(errors.contains("secret not found"), refuses_new_secret, "{version}: {errors}");
+        assert_eq!(lab.exec("web/0", "secret-ids").lines().count(), 1, "{version}");
+    }
+}
+
+#[test]
 fn secrets_can_be_granted_updated_and_rotated() {
     let lab = Lab::new("3.6");
     lab.deploy("web", "1", &[]);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::PRESENT;
-use crate::sim::{Active, Model, wait_until};
+use crate::sim::{Active, Kind, Model, wait_until};
 
 const TOOLS: &str = "/var/lib/juju/tools/unit-etcd-0";
 
@@ -29,29 +29,61 @@ fn answers(model: &Model) -> Vec<String> {
     own.map(|(id, _)| id.clone()).collect()
 }
 
-#[test]
-fn the_leader_gets_past_what_juju_refuses_and_nothing_piles_up() {
-    let model = Model::with_quick_retries(PRESENT);
+/// One unit of etcd, and a consumer that is not related yet.
+fn model_with_shop(kind: Kind) -> Model {
+    let model = Model::with_quick_retries(kind);
     model.deploy_etcd_with(
         1,
         &["--config", "certificate_authority=internal", "--config", "client_access=by_role"],
     );
     model.deploy_charm("requirer", "shop");
     model.settle(1);
+    model
+}
+
+fn wait_for_file(model: &Model, path: &str) {
+    wait_until(path, || model.attempt(&["ssh", "etcd/0", &format!("ls {path}")]).status.success());
+}
+
+fn wait_until_unrelated(model: &Model) {
+    wait_until("the end of the relation", || {
+        !model.run(&["status", "--relations"]).contains("etcd:etcd-client")
+    });
+    model.settle(1);
+}
+
+/// Juju 4.0 also rejects a hook that adds a secret and removes it again.
+#[test]
+fn the_leader_gets_past_what_juju_refuses_and_nothing_piles_up() {
+    let model = model_with_shop(Kind { juju: "4.0", ..PRESENT });
 
     // The relation is removed while the leader answers, and this Juju's goal state does not say so.
     put_before(&model, "goal-state", &format!("{TOOLS}/real/goal-state \"$@\" | sed s/broken/joined/; exit"));
     put_before(&model, "secret-grant", "touch /tmp/granting; until [ -e /tmp/go ]; do sleep 0.1; done");
     model.integrate("shop", "etcd:etcd-client");
-    wait_until("the grant", || model.attempt(&["ssh", "etcd/0", "ls /tmp/granting"]).status.success());
+    wait_for_file(&model, "/tmp/granting");
     model.remove_relation("shop", "etcd:etcd-client");
     model.shell("etcd/0", "touch /tmp/go");
     wait_until("Juju's refusal", || model.log().contains("which is not alive"));
-    wait_until("the end of the relation", || {
-        !model.run(&["status", "--relations"]).contains("etcd:etcd-client")
-    });
-    model.settle(1);
+    wait_until_unrelated(&model);
     assert_eq!(answers(&model), [""; 0]);
+
+    // The request ends after a hook has added only one of its secrets.
+    put_before(&model, "secret-add", "case $* in *.user*) echo ERROR no space >&2; exit 1; esac");
+    model.integrate("shop", "etcd:etcd-client");
+    model.wait_for("etcd/0", Active, "shop is not served: cannot use secret-add: no space");
+    model.check_all().wait_all_idle();
+    assert_eq!(answers(&model).len(), 1);
+    put_before(&model, "secret-add", "");
+    put_before(&model, "secret-grant", "echo ERROR no grant >&2; exit 1");
+    model.check_all().wait_all_idle();
+    assert_eq!(answers(&model).len(), 2, "the next attempt uses the secret that exists");
+    // Juju 3.6 keeps the secrets of a hook that it rejects, although the access list may not have their request.
+    model.exec("etcd/0", "secret-add --label etcd-client.4000000000000000.user username=unknown");
+    model.remove_relation("shop", "etcd:etcd-client");
+    wait_until_unrelated(&model);
+    assert_eq!(answers(&model), [""; 0]);
+    put_before(&model, "secret-grant", "");
 
     // An older Juju refuses a long value.
     put_before(
@@ -80,4 +112,48 @@ fn the_leader_gets_past_what_juju_refuses_and_nothing_piles_up() {
         answers(&model).iter().flat_map(revisions).collect::<BTreeSet<_>>() == [Some(1), Some(2)].into()
             && answers(&model).iter().all(|id| revisions(id).len() == 1)
     });
+}
+
+#[test]
+fn a_consumer_learns_of_a_change_that_happens_during_secret_remove() {
+    let model = model_with_shop(PRESENT);
+    model.integrate("shop", "etcd:etcd-client").wait_for("shop", Active, "User shop");
+    model.settle(1);
+    let uris = || {
+        let uris_in = |id: &String| {
+            let shown = model.run(&["show-secret", id, "--reveal", "--format=json"]);
+            let shown = serde_json::from_str::<Value>(&shown).unwrap();
+            shown[id]["content"]["Data"]["uris"].as_str().map(ToOwned::to_owned)
+        };
+        answers(&model).iter().find_map(uris_in).unwrap()
+    };
+    let of_first_member = uris();
+
+    // A second member makes the first revision unused. It leaves again while the leader is in the hook about that.
+    let hold = "touch /tmp/removing; until [ -e /tmp/go ]; do sleep 0.1; done";
+    put_before(&model, "is-leader", &format!("if [ \"$JUJU_HOOK_NAME\" = secret-remove ]; then {hold}; fi"));
+    model.add_units(1);
+    wait_for_file(&model, "/tmp/removing");
+    assert_eq!(uris().split(',').count(), 2);
+    model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
+    wait_until("the second member to leave", || model.member_ids("etcd/0").len() == 1);
+    model.shell("etcd/0", "touch /tmp/go");
+    model.settle(1);
+    assert_eq!(uris(), of_first_member);
+
+    // The hook also leaves the cache and the fast path's record as they are.
+    let files = "stat -c '%i %y' /run/etcd-charm.secrets/answers /run/etcd-charm.status";
+    let hook = format!(
+        "JUJU_DISPATCH_PATH=hooks/secret-remove JUJU_SECRET_ID=secret:{} JUJU_SECRET_REVISION=1 ./dispatch",
+        "0".repeat(20)
+    );
+    let unchanged = format!("before=$({files}) && {hook} >&2 && test \"$({files})\" = \"$before\"");
+    // The first check of the day leaves no record.
+    model.check_all().check_all();
+    model.exec("etcd/0", &unchanged);
+
+    model.remove_relation("shop", "etcd:etcd-client");
+    wait_until_unrelated(&model);
+    assert_eq!(answers(&model), [""; 0]);
+    model.assert_no_hook_failed();
 }
