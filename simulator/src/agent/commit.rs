@@ -36,22 +36,8 @@ pub fn flush(model: &mut Model, context: &Context) -> Result<(), String> {
         }
     }
     flush_state(model, context)?;
-    for change in &context.ports {
-        let Some(record) = model.units.get_mut(unit) else { continue };
-        let endpoints =
-            if change.endpoints.is_empty() { vec![String::new()] } else { change.endpoints.clone() };
-        for endpoint in endpoints {
-            if change.open {
-                record.ports.entry(endpoint).or_default().insert(change.range.clone());
-            } else if endpoint.is_empty() {
-                record.ports.values_mut().for_each(|ranges| {
-                    ranges.remove(&change.range);
-                });
-            } else if let Some(ranges) = record.ports.get_mut(&endpoint) {
-                ranges.remove(&change.range);
-            }
-        }
-        record.ports.retain(|_, ranges| !ranges.is_empty());
+    if let Some(record) = model.units.get_mut(unit) {
+        context.ports.iter().for_each(|change| change.apply(&mut record.ports));
     }
     flush_storage(model, context, &application);
     let mut secrets = std::mem::take(&mut model.secrets);

@@ -26,6 +26,25 @@ pub struct PortChange {
     pub open: bool,
 }
 
+impl PortChange {
+    /// Applies the request to a unit's ports, which are listed by endpoint. The empty name means all endpoints.
+    pub fn apply(&self, ports: &mut BTreeMap<String, BTreeSet<PortRange>>) {
+        let endpoints = if self.endpoints.is_empty() { vec![String::new()] } else { self.endpoints.clone() };
+        for endpoint in endpoints {
+            if self.open {
+                ports.entry(endpoint).or_default().insert(self.range.clone());
+            } else if endpoint.is_empty() {
+                ports.values_mut().for_each(|ranges| {
+                    ranges.remove(&self.range);
+                });
+            } else if let Some(ranges) = ports.get_mut(&endpoint) {
+                ranges.remove(&self.range);
+            }
+        }
+        ports.retain(|_, ranges| !ranges.is_empty());
+    }
+}
+
 /// A request to change a secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SecretChange {

@@ -80,6 +80,11 @@ impl JujuVersion {
         self < Self::V4_0
     }
 
+    /// opened-ports includes the requests of the same hook.
+    pub fn lists_pending_ports(self) -> bool {
+        self > Self::V2_9
+    }
+
     /// The action as which a command of `exec` runs.
     pub fn exec_action(self) -> &'static str {
         if self == Self::V2_9 { "juju-run" } else { "juju-exec" }

@@ -96,9 +96,13 @@ pub(super) fn close(call: &mut Call<'_>) -> Result<Answer, ToolError> {
 pub(super) fn opened(call: &mut Call<'_>) -> Result<Answer, ToolError> {
     call.parsed.at_most(0)?;
     let (store, unit) = (call.store, call.context.unit.clone());
-    let ports = call.context.caches.ports.get_or_insert_with(|| {
+    let committed = call.context.caches.ports.get_or_insert_with(|| {
         store.read(|model| model.units.get(&unit).map(|unit| unit.ports.clone())).unwrap_or_default()
     });
+    let mut ports = committed.clone();
+    if store.read(|model| model.version.lists_pending_ports()) {
+        call.context.ports.iter().for_each(|change| change.apply(&mut ports));
+    }
     let mut ranges: Vec<&PortRange> = ports.values().flatten().collect();
     ranges.sort();
     ranges.dedup();
