@@ -7,7 +7,8 @@
 //! know only departing members, one of those stays until all remaining units have joined. Without confirmation from a
 //! quorum the member counts as needed. A needed member that an earlier hook has stopped starts again, unless it is
 //! paused or its data was set back, and it is published if nobody could find the cluster otherwise.
-//! Only an operator's `juju resolved --no-retry` bypasses this.
+//! An operator's `juju resolved --no-retry` bypasses this. So does Juju itself, which counts a failed hook as done if
+//! the unit's agent restarts during an action or `juju exec`.
 
 use std::collections::BTreeSet;
 
