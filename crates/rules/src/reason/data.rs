@@ -34,16 +34,16 @@ reasons! {
         help: "The storage is full or read-only.";
     NotAttached { unit: UnitName = "etcd/0" }
         Blocked: "etcd's data is on storage that is not attached: attach it again (juju attach-storage \
-            {unit}), or replace this unit",
+            {unit} ID), or replace this unit",
         short: "etcd's data is on storage that is not attached",
         next: "attach it again with juju attach-storage",
-        help: "";
+        help: "`juju storage` lists the storage IDs.";
     Detached { why: String, unit: UnitName = "etcd/0" }
         Blocked: "etcd's data is on storage that was detached{why}: attach it again (juju attach-storage \
-            {unit}), or replace this unit",
+            {unit} ID), or replace this unit",
         short: "etcd's data is on storage that was detached",
         next: "attach it again with juju attach-storage",
-        help: "";
+        help: "`juju storage` lists the storage IDs.";
     AnotherDevice { id: String = "data/0" }
         Blocked: "storage {id} does not have etcd's data: attach the storage that does, or replace this \
             unit",

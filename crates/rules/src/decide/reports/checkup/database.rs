@@ -38,9 +38,22 @@ pub(super) fn disk(w: &World, measured: &Measured) -> Option<Finding> {
             Finding::new(format!("{slow}; move its LXD instance to a storage pool with faster disks"))
         }
         None => Finding::new(format!("{slow}; choose a storage pool with faster disks"))
-            .command(format!("juju add-storage {unit} data=POOL")),
+            .command(format!("juju add-storage {unit} data=POOL,{}G", storage_gib(w))),
         Some(_) => Finding::new(format!("{slow}; replace that unit with one that has a faster disk")),
     })
+}
+
+/// A size of storage that passes the check in [`room()`]. Without a size, Juju would provide 1 GiB.
+fn storage_gib(w: &World) -> u64 {
+    let quota = quota_bytes(w.host.whole_config().map_or(0, |file| file.quota_backend_bytes));
+    let needed = needed_at_quota(quota, w.host.disk.room.log_bytes);
+    // ext4 takes about a tenth of a device for its metadata and its reserved blocks.
+    needed.saturating_add(needed / 4).div_ceil(1 << 30)
+}
+
+/// The disk space for a database at its quota, and for the copy that a defragmentation makes.
+fn needed_at_quota(quota_bytes: u64, log_bytes: u64) -> u64 {
+    room::for_member(quota_bytes.saturating_mul(2), log_bytes)
 }
 
 /// A finding if this unit's write-ahead log is filling its disk, or is very large.
@@ -83,8 +96,7 @@ pub(super) fn room(w: &World) -> Option<Finding> {
     let log = w.host.disk.room.log_bytes;
     let place = format!("{} on {}", w.host.disk.place.data, w.unit);
     let shortage = |quota: u64| {
-        // A defragmentation makes a copy.
-        let needed = room::for_member(quota.saturating_mul(2), log).saturating_sub(largest + log);
+        let needed = needed_at_quota(quota, log).saturating_sub(largest + log);
         room::shortage(&place, needed, *free)
     };
     let problem = format!("if the database grows to its quota, {}; enlarge that disk", shortage(quota)?);

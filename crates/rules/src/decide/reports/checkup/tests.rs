@@ -282,6 +282,23 @@ fn a_slow_disk_is_told_to_get_storage() {
 }
 
 #[test]
+fn the_advised_storage_passes_the_check_of_disk_space() {
+    for (quota_gib, storage_gib) in [(1_u64, 4_u64), (2, 6), (8, 21)] {
+        let mut scene = Scene::in_zones(&["a"]);
+        let file =
+            format!("listen-client-urls: https://0.0.0.0:2379\nquota-backend-bytes: {}\n", quota_gib << 30);
+        scene.w.host.server.config = Some(ConfigFile::new(file));
+        scene.measured.sync = Reading::Known(Duration::from_millis(25));
+        let told = scene.told("disk");
+        assert!(told.ends_with(&format!("juju add-storage etcd/0 data=POOL,{storage_gib}G")), "{told}");
+        // ext4 leaves about nine tenths of the device, and the data that moves there takes its share.
+        let data = scene.w.etcd.largest_database_bytes.unwrap() + scene.w.host.disk.room.log_bytes;
+        scene.w.host.disk.room.free = free((storage_gib << 30) / 10 * 9 - data);
+        assert_eq!(scene.told("room"), "ok", "a quota of {quota_gib} GiB");
+    }
+}
+
+#[test]
 fn without_kubernetes_etcd_has_to_compact_by_itself() {
     let mut scene = Scene::in_zones(&["a"]);
     scene.measured.kubernetes = Reading::Known(Kubernetes::NotCompacting);
