@@ -20,7 +20,7 @@ if [ "$(id -u)" = 0 ]; then
         done
         # The members are reached directly, whatever proxy the shell has.
         unset http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY
-        exec {etcdctl} "$@"
+        exec {programs}/etcdctl "$@"
     )
     # Scripts inherit the variables, so they need the function too.
     [ -z "${BASH_VERSION:-}" ] || export -f etcdctl

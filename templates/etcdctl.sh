@@ -2,7 +2,8 @@
 # Written by the etcd charm, which replaces or removes any file here that begins with these two lines.
 # Runs this unit's etcdctl. For root, it adds the connection settings that the caller has not specified.
 program={release}/etcdctl
-[ -x "$program" ] || program=/snap/bin/etcd.etcdctl
+# The snap's own command is confined, and would save files in a private /tmp.
+[ -x "$program" ] || program={snap}/etcdctl
 if [ "$(id -u)" != 0 ] || [ "${ETCDCTL_API:-}" = 2 ]; then
     exec "$program" "$@"
 fi

@@ -86,7 +86,7 @@ pub fn etcdctl_works_with_sudo_and_yields_to_another(model: &Model) {
     let traced = |caller: &str, words: &str| {
         as_sudo(model, &format!("{caller} sh -x /usr/local/bin/etcdctl {words} 2>&1 | grep '^+ exec'"))
     };
-    let unchanged = |words: &str| format!("+ exec /snap/bin/etcd.etcdctl {words}\n");
+    let unchanged = |words: &str| format!("+ exec /snap/etcd/current/bin/etcdctl {words}\n");
     assert_eq!(traced("ETCDCTL_API=2", "help"), unchanged("help"));
     assert_eq!(traced("runuser -u nobody --", "help"), unchanged("help"));
     for words in

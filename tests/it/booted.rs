@@ -23,6 +23,7 @@ fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
         .shell("etcd/0", "cat /proc/1/comm; systemctl is-active snapd; readlink /proc/$(pidof snapd)/exe");
     assert_eq!(systemd, "systemd\nactive\n/usr/lib/snapd/snapd\n");
     assert_etcd_has_priority(&model);
+    assert_etcdctl_saves_where_it_says(&model);
     let writer = Writer::deploy(&model);
     model.add_units(1).settle(4);
     model.remove_units(&["etcd/0"], 3);
@@ -58,6 +59,13 @@ fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
     model.start_machines(units.iter().rev()).settle(3);
     writer.stop(OFF_MS);
     model.assert_no_hook_failed();
+}
+
+/// The snap's own command would save into its private `/tmp`.
+fn assert_etcdctl_saves_where_it_says(model: &Model) {
+    crate::actions::as_sudo(model, "etcdctl snapshot save /tmp/by-script.db");
+    model.shell("etcd/0", "bash -lc 'etcdctl snapshot save /tmp/by-profile.db'");
+    model.shell("etcd/0", "rm /tmp/by-script.db /tmp/by-profile.db");
 }
 
 fn assert_etcd_has_priority(model: &Model) {

@@ -49,7 +49,7 @@ pub const NRPE_DUE: &str = "/run/etcd-charm.nrpe-due";
 /// The directory with the installed etcd's programs: the release's if there is one, otherwise the snap's.
 pub fn etcd_programs() -> std::path::PathBuf {
     let release = Releases::system().current_path();
-    if release.is_symlink() { release } else { "/snap/etcd/current/bin".into() }
+    if release.is_symlink() { release } else { crate::paths::SNAP_PROGRAMS.into() }
 }
 
 /// etcd's service: the release's if there is one, otherwise the one that snapd creates for etcd's snap.

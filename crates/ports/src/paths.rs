@@ -41,6 +41,9 @@ pub const STORAGE_LABEL: &str = "etcd-data";
 /// The link to the upstream release that runs, which [`crate::host::Releases`] keeps.
 pub const RELEASE: &str = "/opt/etcd-releases/current";
 
+/// The snap's programs. When run from here they are not confined, so they see the machine's own `/tmp`.
+pub const SNAP_PROGRAMS: &str = "/snap/etcd/current/bin";
+
 /// Where the agent's charm and this one put plugins that no package provides.
 pub const NRPE_PLUGINS: &str = "/usr/local/lib/nagios/plugins";
 /// Where NRPE reads its commands.

@@ -65,18 +65,17 @@ fn etcdctl(w: &World) -> Option<Next> {
 /// Login shells read it. Only root can read the key, so only root gets the variables.
 fn shell_profile(w: &World) -> Option<String> {
     let template = include_str!("../../../../../templates/etcdctl-environment.sh");
-    // A release's programs are not on the usual search path.
-    let etcdctl = match w.host.software.releases.current {
-        Some(_) => format!("{}/etcdctl", paths::RELEASE),
-        None => "etcd.etcdctl".to_owned(),
+    let programs = match w.host.software.releases.current {
+        Some(_) => paths::RELEASE,
+        None => paths::SNAP_PROGRAMS,
     };
-    fill_in(w, &template.replace("{etcdctl}", &etcdctl))
+    fill_in(w, &template.replace("{programs}", programs))
 }
 
 fn fill_in(w: &World, template: &str) -> Option<String> {
     let endpoint = url("127.0.0.1", w.options.as_ref().ok()?.port);
-    let text = template.replace("{endpoint}", &endpoint);
-    Some(text.replace("{common}", paths::COMMON).replace("{release}", paths::RELEASE))
+    let text = template.replace("{endpoint}", &endpoint).replace("{common}", paths::COMMON);
+    Some(text.replace("{release}", paths::RELEASE).replace("{snap}", paths::SNAP_PROGRAMS))
 }
 
 #[cfg(test)]
