@@ -37,6 +37,11 @@ pub const UPSTREAM: &str = "https://github.com/etcd-io/etcd/releases/download";
 const SUMS_BYTES_MAX: u64 = 64 << 10;
 /// How curl reports that a server does not have a file.
 const NOT_FOUND: &str = "returned error: 404";
+/// How curl reports any HTTP status that is an error.
+const HTTP_ERROR: &str = "returned error: ";
+/// Replaces a message of curl's that may contain a part of a password.
+const WITHHELD: &str =
+    "in a password, write / as %2F, ? as %3F and # as %23; elsewhere in the URL, write @ as %40";
 /// Where a release is prepared.
 const INCOMING: &str = ".incoming";
 
@@ -130,7 +135,16 @@ async fn fetch(url: &str, wanted: &WantedRelease, proxies: &Proxies, into: &Path
         }
         WantedRelease::Upstream { version, .. } => DownloadFault::GitHub(version.clone()),
     };
+    let may_name_host = !message.contains(HTTP_ERROR);
+    let message = if may_name_host && has_unclear_host(url) { WITHHELD } else { message };
     Err(anyhow::Error::new(fault).context(format!("{attempt}: {message}")))
+}
+
+/// Whether curl may take a part of the password for the host or the port, which its messages name. For curl, the host
+/// ends at the first `/`, `?` or `#`.
+fn has_unclear_host(url: &str) -> bool {
+    let address = url.split_once("://").map_or(url, |(_, address)| address);
+    address.rsplit_once('@').is_some_and(|(before, _)| before.contains(['/', '?', '#']))
 }
 
 /// The checksum of the file `name` in the list that was downloaded from `url`, which is in the format of `sha256sum`.

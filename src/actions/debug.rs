@@ -14,13 +14,14 @@ use etcd_charm_ports::paths::backups::{REPORT, REPORTS, SETTINGS};
 use etcd_charm_ports::paths::{COMMON, DATA};
 use etcd_charm_ports::tls::{Certificate, key_matches};
 use etcd_charm_ports::{clock, etcd, times};
+use etcd_charm_rules::options::redact_option;
 use etcd_charm_rules::relations::azure::AzureKey;
 use etcd_charm_rules::state;
 use etcd_charm_rules::world::backups::{Location, Settings};
 use etcd_charm_rules::world::{Credentials, Host, Membership, PortTrust};
 use time::OffsetDateTime;
 
-use super::redact::{redact, redact_option};
+use super::redact::redact;
 use super::report::{HOME, Report, Results, hand_out};
 use super::{alarms, cluster};
 use crate::observe::{self, Local};

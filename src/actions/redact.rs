@@ -12,22 +12,6 @@ pub fn redact(text: &str, known: &[&str]) -> String {
     clean.lines().map(|line| without_passwords(&without_tokens(line)) + "\n").collect()
 }
 
-/// An option's value without the credentials and the query of a URL. The value may be invalid, so the scheme may be
-/// missing, and the password may contain any character.
-pub fn redact_option(value: &str) -> String {
-    let (scheme, address) = value.split_at(value.find("://").map_or(0, |at| at + "://".len()));
-    let address = match address.rsplit_once('@') {
-        // The at sign is either in the query, or follows a password with a question mark.
-        Some((before, _)) if before.contains('?') => "<redacted>".to_owned(),
-        Some((before, host)) if !before.is_empty() => format!("<redacted>@{host}"),
-        _ => address.to_owned(),
-    };
-    match address.split_once('?') {
-        Some((path, _)) => format!("{scheme}{path}?<redacted>"),
-        None => format!("{scheme}{address}"),
-    }
-}
-
 /// An operator may paste an age key into an option that expects a public key or a path.
 fn without_age_keys(text: &str) -> String {
     let mut clean = String::new();
@@ -142,17 +126,5 @@ mod tests {
     fn age_keys_are_removed_and_recipients_stay() {
         let clean = redact("age1abc AGE-SECRET-KEY-PQ-1ABC,age-secret-key-1abc.", &[]);
         assert_eq!(clean, "age1abc <private key redacted>,<private key redacted>.\n");
-    }
-
-    #[test]
-    fn an_option_loses_its_password_and_its_signature() {
-        for (value, clean) in [
-            ("https://me:a/b,c@host/etcd.tgz?sig=x", "https://<redacted>@host/etcd.tgz?<redacted>"),
-            ("https://host/etcd.tgz?id=a@b&sig=x", "https://<redacted>"),
-            ("me:secret@proxy:3128", "<redacted>@proxy:3128"),
-            ("@daily", "@daily"),
-        ] {
-            assert_eq!(redact_option(value), clean);
-        }
     }
 }

@@ -124,12 +124,29 @@ async fn an_unreadable_file_is_reported_by_name() {
         (ReleaseSource::File("/dev/zero".into()), "it is not a regular file"),
         (
             ReleaseSource::Url("http://u:secret@127.0.0.1:1/e.tgz".into()),
-            "cannot download http://127.0.0.1:1/e.tgz: ",
+            "cannot download http://<redacted>@127.0.0.1:1/e.tgz: ",
         ),
     ] {
         let wanted = WantedRelease::Tarball { source, sum: sum.clone() };
         let error = format!("{:#}", prepare(&wanted, "", &Proxies::default(), &releases).await.unwrap_err());
         assert!(error.contains(why) && !error.contains("secret"), "{error}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs curl"]
+async fn no_part_of_a_password_is_reported_whatever_characters_it_has() {
+    let home = tempfile::tempdir().unwrap();
+    let releases = Releases::at(home.path().join("releases"));
+    for separator in ['/', '?', '#'] {
+        // curl takes the middle of this password for the host, and names it in its message.
+        let url = format!("http://u:secret@127.0.0.99:1{separator}secret@127.0.0.1:1/e.tgz");
+        let sum = Checksum::Sha1("0".repeat(40));
+        let wanted = WantedRelease::Tarball { source: ReleaseSource::Url(url), sum };
+        let error = format!("{:#}", prepare(&wanted, "", &Proxies::default(), &releases).await.unwrap_err());
+        assert!(error.contains("write / as %2F"), "{error}");
+        assert!(!error.contains("secret"), "{error}");
+        assert!(!error.contains("127.0.0.99"), "{error}");
     }
 }
 

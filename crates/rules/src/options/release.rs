@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::{Minor, Version};
 
-use super::{Fault, OptionError, typed};
+use super::{Fault, OptionError, redact_option, typed};
 
 /// The operator's release.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
@@ -87,14 +87,7 @@ impl fmt::Display for ReleaseSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ReleaseSource::File(path) => write!(f, "{}", path.display()),
-            ReleaseSource::Url(url) => {
-                let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
-                let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-                let (authority, path) = rest.split_at(end);
-                let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-                let path = path.split(['?', '#']).next().unwrap_or_default();
-                write!(f, "{scheme}://{host}{path}")
-            }
+            ReleaseSource::Url(url) => f.write_str(&redact_option(url)),
         }
     }
 }
@@ -233,8 +226,8 @@ mod tests {
 
     #[test]
     fn passwords_are_not_shown() {
-        let source = ReleaseSource::Url("https://user:secret@host:8443/a/b.tgz?token=secret".into());
-        assert_eq!(source.to_string(), "https://host:8443/a/b.tgz");
+        let source = ReleaseSource::Url("https://user:secret/secret@host:8443/a/b.tgz?token=secret".into());
+        assert_eq!(source.to_string(), "https://<redacted>@host:8443/a/b.tgz?<redacted>");
         assert!(!format!("{source:?}").contains("secret"));
     }
 
