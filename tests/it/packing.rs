@@ -129,7 +129,7 @@ fn it_names_every_ubuntu_it_runs_on() {
     let manifest = parse(&read("manifest.yaml"));
     let bases = manifest["bases"].as_array().unwrap().iter();
     let bases: Vec<_> = bases.map(|base| base["channel"].as_str().unwrap()).collect();
-    assert_eq!(bases, ["20.04", "22.04", "24.04", "26.04"]);
+    assert_eq!(bases, ["22.04", "20.04", "24.04", "26.04"], "some clients deploy the first one");
 
     let on_each = |base| ["amd64", "arm64", "ppc64el", "s390x"].map(|name| format!("ubuntu@{base}:{name}"));
     let wanted: BTreeSet<_> = bases.into_iter().flat_map(on_each).collect();
