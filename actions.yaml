@@ -18,7 +18,9 @@ snapshot:
     target:
       type: string
       default: /home/ubuntu/etcd-snapshots
-      description: The directory on the unit to save the snapshot in. It is created if it does not exist.
+      description: |
+        The directory on the unit to save the snapshot in. It is created if it does not exist. `juju scp` runs as the
+        user `ubuntu`, so it cannot copy a snapshot from below /root.
     keys-version:
       type: string
       enum: [v3, v2]

@@ -99,13 +99,18 @@ const NOT_RUN: &[(&str, &str)] = &[
     ),
     ("docs/how-to/reboot.md", "juju ssh etcd/1 sudo reboot"),
     ("docs/how-to/reboot.md", "juju upgrade-machine 1 prepare ubuntu@24.04"),
-    ("docs/how-to/reboot.md", "juju ssh 1 sudo do-release-upgrade"),
+    ("docs/how-to/reboot.md", "juju ssh --pty=true 1 sudo do-release-upgrade"),
     ("docs/how-to/reboot.md", "juju upgrade-machine 1 complete"),
     ("docs/how-to/undo-a-mistake.md", "juju exec --application k8s -- snap stop k8s.kube-controller-manager"),
     (
         "docs/how-to/undo-a-mistake.md",
         "juju exec --application kubernetes-control-plane -- snap stop kube-controller-manager",
     ),
+    (
+        "docs/how-to/undo-a-mistake.md",
+        "juju exec --application kubernetes-control-plane -- snap stop kube-controller-manager",
+    ),
+    ("docs/reference/access.md", "juju ssh --pty=true etcd/0 sudo etcdctl user add root"),
 ];
 
 /// juju-sim deploys no bundles, so the bundle may say only what the page's commands have tried.
