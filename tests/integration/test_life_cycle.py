@@ -5,6 +5,7 @@ each member has exactly what the client has written.
 """
 
 import base64
+import datetime
 import hashlib
 import json
 import os
@@ -18,7 +19,6 @@ import jubilant
 import pytest
 
 BASE = "ubuntu@24.04"
-CHARM = pathlib.Path(os.environ["ETCD_CHARM"])
 BINARIES = pathlib.Path(os.environ["ETCD_BINARIES"])
 # Where the consumer charm stores what it is given.
 GIVEN = "/var/lib/consumer"
@@ -96,8 +96,8 @@ def leader(juju):
     return next(name for name, unit in juju.status().apps["etcd"].units.items() if unit.leader)
 
 
-def test_one_unit_serves_with_its_own_authority(juju):
-    juju.deploy(CHARM, "etcd", base=BASE, config={"certificate_authority": "internal", "channel": "3.4/stable"})
+def test_one_unit_serves_with_its_own_authority(juju, charm):
+    juju.deploy(charm, "etcd", base=BASE, config={"certificate_authority": "internal", "channel": "3.4/stable"})
     etcd = wait_healthy(juju, 1).apps["etcd"]
     assert etcd.version.startswith("3.4.")
     assert "2379/tcp" in etcd.units["etcd/0"].open_ports
@@ -118,6 +118,30 @@ def test_new_units_join_and_get_the_data(juju, client):
     juju.add_unit("etcd", num_units=2)
     wait_healthy(juju, 3)
     client.check(3, "scaled")
+
+
+def test_every_unit_verifies_its_cache(juju: jubilant.Juju) -> None:
+    for unit in juju.status().apps["etcd"].units:
+        assert "verify-memory" in juju.exec("ls", unit=unit).stdout.split(), unit
+
+
+@pytest.mark.parametrize("command", ["hooks/update-status", "JUJU_DISPATCH_PATH=hooks/update-status ./dispatch"])
+def test_exec_runs_update_status(juju: jubilant.Juju, command: str) -> None:
+    # No regular hook can run within one command, so only this hook can have put the script and the status back.
+    script = "/usr/local/bin/etcdctl"
+    line = f"rm {script} && status-set maintenance outdated && {command} >/dev/null && ls {script} && status-get"
+    assert juju.exec(line, unit="etcd/1").stdout.split() == [script, "active"]
+
+
+def test_an_action_reads_a_boolean_and_a_number(juju: jubilant.Juju) -> None:
+    unit = leader(juju)
+    parameters = {"name": "gateway", "days": 30, "password-login": True}
+    path = juju.run(unit, "package-client-credentials", parameters).results["path"]
+    show = f"tar xzOf {path} client.crt | openssl x509 -noout -subject -enddate"
+    subject, end = juju.exec(show, unit=unit).stdout.splitlines()
+    assert "CN" not in subject, "a certificate for a password login has no common name"
+    expiry = datetime.datetime.strptime(end, "notAfter=%b %d %H:%M:%S %Y GMT").replace(tzinfo=datetime.UTC)
+    assert round((expiry - datetime.datetime.now(datetime.UTC)) / datetime.timedelta(days=1)) == 30
 
 
 def test_a_new_port_reaches_members_and_client(juju, client):
@@ -162,7 +186,7 @@ def test_members_upgrade_to_a_release_of_the_next_version(juju, client, tmp_path
     client.check(3, "upgraded")
 
 
-def test_a_refresh_restarts_no_member(juju, client, tmp_path):
+def test_a_refresh_restarts_no_member(juju, client, charm, tmp_path):
     def processes():
         return {unit: juju.exec("pgrep -x etcd", unit=unit).stdout for unit in juju.status().apps["etcd"].units}
 
@@ -170,16 +194,16 @@ def test_a_refresh_restarts_no_member(juju, client, tmp_path):
         return juju.exec("test -e refreshed && echo yes || true", unit=unit).stdout == "yes\n"
 
     before = processes()
-    with zipfile.ZipFile(shutil.copy(CHARM, tmp_path), "a") as archive:
+    with zipfile.ZipFile(shutil.copy(charm, tmp_path), "a") as archive:
         archive.writestr("refreshed", "")
-    juju.refresh("etcd", path=tmp_path / CHARM.name)
+    juju.refresh("etcd", path=tmp_path / charm.name)
     wait_healthy(juju, 3, lambda _: all(has_new_charm(unit) for unit in before))
     assert processes() == before
     client.check(3, "refreshed")
 
 
 @pytest.mark.parametrize(
-    ("endpoint", "charm", "published", "options"),
+    ("endpoint", "other_charm", "published", "options"),
     [
         ("proxy", "consumer", "client_cert", {}),
         ("prometheus", "prometheus", "request_", {}),
@@ -192,22 +216,23 @@ def test_a_refresh_restarts_no_member(juju, client, tmp_path):
         ("certificates", "authority", "signing_request", {"certificate_authority": "relation", "ca_change_delay": "0"}),
     ],
 )
-def test_each_other_endpoint_can_be_related(juju, client, endpoint, charm, published, options):
+def test_each_other_endpoint_can_be_related(juju, client, endpoint, other_charm, published, options):
     def databags():
         get = f"relation-get -r $(relation-ids {endpoint})"
         return juju.exec(f"{get} - $JUJU_UNIT_NAME && {get} --app - etcd || true", unit=leader(juju)).stdout
 
     other = f"for-{endpoint}"
     # Subordinates cannot be placed, and two consumers would share their files on one machine.
-    needs_own_place = charm in ("collector", "nrpe", "consumer")
+    needs_own_place = other_charm in ("collector", "nrpe", "consumer")
     machine = None if needs_own_place else juju.status().apps["consumer"].units["consumer/0"].machine
-    config = {"program": "/bin/true"} if charm == "collector" else None
-    juju.deploy(pathlib.Path(os.environ["TEST_CHARMS"], f"{charm}.charm"), other, base=BASE, to=machine, config=config)
+    config = {"program": "/bin/true"} if other_charm == "collector" else None
+    package = pathlib.Path(os.environ["TEST_CHARMS"], f"{other_charm}.charm")
+    juju.deploy(package, other, base=BASE, to=machine, config=config)
     juju.integrate(f"etcd:{endpoint}", other)
     if options:
         juju.config("etcd", options)
     wait(juju, lambda _: published in databags())
-    if charm.endswith("-integrator"):
+    if other_charm.endswith("-integrator"):
         # The integrators have no store, and the charm accepts only one of them.
         juju.remove_application(other)
     wait_healthy(juju, 3)
