@@ -204,3 +204,43 @@ async fn empty_pages_are_followed_unless_one_repeats() {
     let error = store.list("endless", "", |_, _| ControlFlow::Continue(())).await.unwrap_err();
     assert_eq!(format!("{error:#}"), "cannot list endless: the backup store returned the same page twice");
 }
+
+/// A bucket that answers every request with this status and error code.
+async fn failing(status: &'static str, code: &'static str) -> Store {
+    let body = format!("<Error><Code>{code}</Code><Message>No.</Message></Error>");
+    let (address, _) = serve(move |_| (status.to_owned(), body.clone())).await;
+    store(&format!("http://{address}"), "b", Proxies::default())
+}
+
+#[tokio::test]
+async fn a_refused_listing_needs_the_operator_unless_the_store_is_busy_or_the_clock_is_wrong() {
+    for (status, code, is_lasting) in [
+        ("403 Forbidden", "AccessDenied", true),
+        ("403 Forbidden", "UserSuspended", true),
+        ("401 Unauthorized", "Unheard", true),
+        ("400 Bad Request", "ExpiredToken", true),
+        ("400 Bad Request", "AuthorizationHeaderMalformed", true),
+        ("301 Moved Permanently", "PermanentRedirect", true),
+        ("404 Not Found", "NoSuchBucket", true),
+        ("403 Forbidden", "RequestTimeTooSkewed", false),
+        ("307 Temporary Redirect", "TemporaryRedirect", false),
+        ("400 Bad Request", "RequestTimeout", false),
+        ("503 Service Unavailable", "SlowDown", false),
+    ] {
+        let error = failing(status, code).await.children("").await.unwrap_err();
+        assert_eq!(denies_access(&error), is_lasting, "{status} {code}");
+    }
+}
+
+#[tokio::test]
+async fn a_container_tells_a_wrong_clock_from_a_wrong_key_only_by_a_detail() {
+    for (detail, is_lasting) in [("Request date header too old", false), ("The MAC signature differs", true)] {
+        let body = format!(
+            "<Error><Code>AuthenticationFailed</Code><Message>No.</Message>\
+             <AuthenticationErrorDetail>{detail}</AuthenticationErrorDetail></Error>"
+        );
+        let (address, _) = serve(move |_| ("403 Forbidden".to_owned(), body.clone())).await;
+        let error = container(&address).children("").await.unwrap_err();
+        assert_eq!(denies_access(&error), is_lasting, "{detail}");
+    }
+}

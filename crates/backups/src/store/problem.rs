@@ -11,21 +11,37 @@ use super::{CallFailed, NO_STORE, NoDirectory, StoreFull, TimedOut};
 const WRONG_CREDENTIALS: [&str; 5] =
     ["InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken", "AuthenticationFailed"];
 
-/// The codes with which S3 and Azure deny access to valid credentials.
-const ACCESS_DENIED: [&str; 5] = [
-    "AccessDenied",
-    "AllAccessDisabled",
-    "AuthorizationFailure",
-    "AuthorizationPermissionMismatch",
-    "AccountIsDisabled",
-];
+/// The codes with which Amazon S3 answers a request for another region.
+const WRONG_REGION: [&str; 2] = ["AuthorizationHeaderMalformed", "PermanentRedirect"];
 
-/// Whether a bucket or container has rejected the credentials, denied access, or does not exist. Other refusals, such
-/// as `SlowDown`, may end without the operator.
+/// How S3 and Azure say that this machine's clock is wrong. Azure has no code for that, only a detail.
+const WRONG_CLOCK: [&str; 2] = ["RequestTimeTooSkewed", "Request date header too"];
+
+/// What precedes the HTTP status in the library's error, whose type is private.
+const BEFORE_STATUS: &str = "Server returned non-2xx status code: ";
+
+impl CallFailed {
+    /// The HTTP status, if a server has responded with an error.
+    fn status(&self) -> Option<u16> {
+        self.cause.strip_prefix(BEFORE_STATUS)?.get(..3)?.parse().ok()
+    }
+
+    fn mentions(&self, codes: &[&str]) -> bool {
+        codes.iter().any(|code| self.cause.contains(code))
+    }
+}
+
+/// Whether a bucket or container has rejected the credentials, denied access, is in another region, or does not exist.
+/// Other refusals, such as `SlowDown` or one for a wrong clock, may end without the operator.
 pub(crate) fn denies_access(error: &Error) -> bool {
     let Some(failed) = error.downcast_ref::<CallFailed>() else { return false };
-    let mut codes = WRONG_CREDENTIALS.iter().chain(&ACCESS_DENIED).chain(&NO_STORE);
-    failed.route.is_some() && codes.any(|code| failed.cause.contains(code))
+    if failed.route.is_none() || failed.mentions(&WRONG_CLOCK) {
+        return false;
+    }
+    matches!(failed.status(), Some(401 | 403))
+        || failed.mentions(&WRONG_CREDENTIALS)
+        || failed.mentions(&WRONG_REGION)
+        || failed.mentions(&NO_STORE)
 }
 
 /// The kind of this error, if it comes from a store or from a lack of disk space.
@@ -40,12 +56,11 @@ pub(crate) fn problem_of(error: &Error) -> Option<BackupProblem> {
         return Some(BackupProblem::StoreUnreachable);
     }
     let failed = error.downcast_ref::<CallFailed>()?;
-    let has_code = |codes: &[&str]| codes.iter().any(|code| failed.cause.contains(code));
     Some(if failed.route.is_none() {
         BackupProblem::DirectoryUnusable
-    } else if has_code(&WRONG_CREDENTIALS) {
+    } else if failed.mentions(&WRONG_CREDENTIALS) {
         BackupProblem::CredentialsRejected
-    } else if has_code(&NO_STORE) {
+    } else if failed.mentions(&NO_STORE) {
         BackupProblem::StoreMissing
     } else if matches!(failed.misconfiguration, Some(Misconfiguration::NoTls | Misconfiguration::Handshake)) {
         BackupProblem::StoreTls

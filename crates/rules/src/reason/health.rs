@@ -148,10 +148,10 @@ reasons! {
     }
         Blocked: "No backups: {why}; to check again: juju exec --unit {unit} hooks/update-status; etcd: {cluster}",
         short_from: summary.clone(),
-        help: "The backup store rejects the credentials, denies access, or has no such bucket, and this location and \
-            these credentials have never worked on this unit. etcd is healthy, and all operations still work. \
-            Correct the integrator's options. If you change only the store, for example by creating the bucket, no \
-            hook runs: run the command in the status.";
+        help: "The backup store refuses a listing, and this location and these credentials have never worked on this \
+            unit. That is any HTTP 401 or 403 except for a wrong clock, rejected credentials, a wrong region, or a \
+            missing bucket. etcd is healthy, and all operations still work. Correct the integrator's options. If you \
+            change only the store, for example by creating the bucket, no hook runs: run the command in the status.";
     NoSpace
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action",
         help: "See [what to do when the database is full](../how-to/full-database.md).";
