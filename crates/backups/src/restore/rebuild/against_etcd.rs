@@ -12,6 +12,7 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 use prost::Message as _;
 
+use crate::snapshot::recovering;
 use crate::snapshot::restoring::v3::on_scratch;
 
 /// A key with its value, revisions, version and lease.
@@ -98,6 +99,34 @@ impl Source {
         }
     }
 
+    /// Deletes every key, and records that revision.
+    async fn delete_everything(&mut self) {
+        let client = self.client();
+        let reached = client.confirm_quorum().await.unwrap();
+        let (mut history, _) = client.history(reached, "").await.unwrap().unwrap();
+        client.raw().await.delete("", Some(DeleteOptions::new().with_all_keys())).await.unwrap();
+        let Arrival::Revision(next) = history.next(PATIENCE).await.unwrap() else { panic!("a gap") };
+        self.log.push(Revision { number: next.number, ..Revision::decode(&next.changes[..]).unwrap() });
+    }
+
+    /// Raises the revision as `recover-quorum` does.
+    async fn recover(&mut self, binaries: &Binaries) {
+        self.server.kill().await;
+        let data = Path::new(&self.server.settings.data_dir);
+        let programs = binaries.etcd.parent().unwrap();
+        recovering::keep_log(data);
+        recovering::leave_alone(programs, data, &data.with_extension("private"), 1 << 40, PATIENCE)
+            .await
+            .unwrap();
+        self.server.restart(binaries).await;
+        eventually(|| self.server.client.confirm_quorum()).await.unwrap();
+    }
+
+    async fn save_base(&self, home: &Path) {
+        let mut base = std::fs::File::create(home.join("base")).unwrap();
+        self.client().open_snapshot().await.unwrap().save(&mut base, drop).await.unwrap();
+    }
+
     async fn compact(&self, back: i64) {
         let revision = self.client().confirm_quorum().await.unwrap() - back;
         self.client().compact(revision, true).await.unwrap();
@@ -150,6 +179,36 @@ async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], want
 mod slow {
     use super::*;
 
+    /// Without any key, etcd also hashes the history that the recovery has only marked as compacted.
+    #[test]
+    fn a_recovered_cluster_is_rebuilt_with_its_hash_even_when_it_has_no_keys() {
+        on_every_version(async |binaries| {
+            let pki = Pki::new();
+            let home = tempfile::tempdir().unwrap();
+            let server = Server::alone(&binaries, &pki).await;
+            let mut source = Source { server, random: fastrand::Rng::with_seed(0), log: Vec::new() };
+            let assert_same = async |source: &Source| {
+                assert_rebuilt(&binaries, home.path(), &source.log, &state(&source.client()).await).await;
+            };
+            source.write(20, true).await;
+            source.client().put(b"survivor", b"").await.unwrap();
+            source.recover(&binaries).await;
+            source.save_base(home.path()).await;
+            assert_same(&source).await;
+
+            source.delete_everything().await;
+            assert_same(&source).await;
+
+            source.recover(&binaries).await;
+            source.save_base(home.path()).await;
+            assert_same(&source).await;
+
+            source.write(2, true).await;
+            source.compact(1).await;
+            assert_same(&source).await;
+        });
+    }
+
     #[test]
     fn a_rebuilt_database_has_the_keys_and_the_hash_of_its_source() {
         let seed = any::<u64>().new_tree(&mut TestRunner::default()).unwrap().current();
@@ -169,8 +228,7 @@ mod slow {
                 source.client().make_root("root").await.unwrap();
                 source.client().change_users(&[vec![UserChange::Enable]]).await.unwrap();
             }
-            let mut base = std::fs::File::create(home.path().join("base")).unwrap();
-            source.client().open_snapshot().await.unwrap().save(&mut base, drop).await.unwrap();
+            source.save_base(home.path()).await;
 
             source.write(60, true).await;
             assert_rebuilt(&first, home.path(), &source.log, &state(&source.client()).await).await;

@@ -112,16 +112,21 @@ impl<F: Fn(&[u8]) -> bool> Survey<F> {
     }
 
     /// Begins the second pass, and writes what stays of the earlier database's keys to a new file.
+    ///
+    /// A raised revision only marks the history as compacted. etcd keeps those records until its next compaction, and
+    /// hashes them whenever no key exists. So without a further compaction they stay here too.
     pub fn write(self, path: &Path) -> io::Result<Rebuilt> {
-        let Survey { base, compacted, mut keys, .. } = self;
+        let Survey { is_wanted, base, compacted, mut keys } = self;
+        let compacts = compacted > revisions::finished_compaction(&base)?;
         let mut kept: Vec<i64> = keys.0.values().map(|live| live.last.0).collect();
         kept.sort_unstable();
         let (mut writer, mut leases) = (Writer::create(path, base.order)?, BTreeMap::new());
         base.walk_bucket(RECORDS, &mut |item| {
             let (at, record) = (revisions::Revision::read(item.key)?, content(&item)?);
+            let key = record.key.as_deref().unwrap_or_default();
             if at.number > compacted {
                 keys.take(&at, &record);
-            } else if keys.survivor(record.key.as_deref().unwrap_or_default(), at.number, at.sub).is_none() {
+            } else if !is_wanted(key) || (compacts && keys.survivor(key, at.number, at.sub).is_none()) {
                 return Ok(());
             }
             leases.insert(record.lease.cast_unsigned(), 0);

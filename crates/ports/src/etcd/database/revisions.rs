@@ -52,6 +52,12 @@ pub(super) fn compacted(pages: &Pages) -> io::Result<i64> {
     Ok(compactions(pages)?.into_iter().map(|(number, _)| number).max().unwrap_or(0))
 }
 
+/// The revision of the last compaction that was completed, or that [`raise_revision`] has recorded; 0 if there is none.
+pub(super) fn finished_compaction(pages: &Pages) -> io::Result<i64> {
+    let [_, finished] = COMPACTIONS;
+    pages.value(b"meta", finished)?.map_or(Ok(0), |value| Ok(Revision::read(&value.bytes)?.number))
+}
+
 /// Those of [`COMPACTIONS`] that exist: the revision, and its position in the file.
 fn compactions(pages: &Pages) -> io::Result<Vec<(i64, u64)>> {
     let mut found = Vec::new();
