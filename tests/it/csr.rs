@@ -137,6 +137,9 @@ mod long {
             model.check_all().wait_all_idle();
             model.units("etcd").iter().all(|unit| model.shown(unit).contains("ca has a new CA"))
         });
+        let checkup = model.run_action("etcd/1", &["checkup"]);
+        let finding = checkup["checks"]["certificates"].as_str().unwrap();
+        assert!(finding.contains("lacks etcd.example.com from extra_sans until "), "{finding}");
         let with_packed = "cd $(mktemp -d) && tar xzf ~ubuntu/etcd_credentials.tar.gz && \
             curl -fsS --noproxy '*' --capath . --cacert ca.crt --cert client.crt --key client.key https://127.0.0.1:2379/version";
         model.shell("etcd/1", with_packed);

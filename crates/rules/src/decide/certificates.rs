@@ -7,6 +7,7 @@ pub mod client_certificates;
 mod client_time;
 pub(crate) mod created_pairs;
 pub(crate) mod deadlines;
+pub(crate) mod extra_names;
 pub mod internal_authority;
 pub mod notice;
 pub(crate) mod own_request;

@@ -100,6 +100,20 @@ reasons! {
         help: "A certificate from `package-client-credentials name=…` expires soon, or has expired within the last \
             week. The charm cannot renew it, and etcd rejects the client after that date. Run the command in the \
             status and give the client its new credentials, or run `revoke-client` if the client is no longer in use.";
+    NamesUnsigned { names: String = "etcd.example.com", authority: String = "manual-tls-certificates" }
+        Active: "the server certificate lacks {names} from extra_sans: {authority} has yet to sign a new one",
+        short: "extra_sans is not signed yet",
+        next: "check {authority}",
+        flags: EndsByHook,
+        help: "Clients cannot connect to this member by that name yet. Most providers sign within seconds. If the \
+            warning stays, [get the request signed](../how-to/certificates.md#renewal), or remove the name.";
+    NamesDeferred { names: String = "etcd.example.com", until: String = "2027-03-14 09:30:00 UTC" }
+        Active: "the server certificate lacks {names} from extra_sans until {until}, when the grace period for the \
+            provider's new CA ends",
+        short: "extra_sans waits for the grace period to end",
+        flags: EndsByHook,
+        help: "The new certificate is signed, but by a CA that earlier client credentials do not trust. If you need \
+            the name sooner, [end the grace period](../how-to/certificates.md#when-the-provider-renews-its-ca).";
     RequestOpen { authority: String = "manual-tls-certificates", since: String = "2027-03-01" }
         Active: "{authority} has yet to sign a certificate request of {since}",
         short: "{authority} has yet to sign a certificate request" | "a certificate request is not signed yet",

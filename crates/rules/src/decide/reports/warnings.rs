@@ -46,6 +46,7 @@ const CHECKS: &[Check] = &[
         sign: |host, _, now_s| certificates_need_a_look(host, now_s),
         warning: |w| certificates::notice::note(w).or_else(|| ending(&w.host, w.now_s)),
     },
+    Check::Full(certificates::extra_names::note),
     Check::Full(certificates::related_authority::note),
     Check::Full(expiring_client),
     Check::Full(healing::note),

@@ -45,6 +45,7 @@ impl Topic {
             }
             Crashing { .. } | OtherStarters { .. } | RelationUnread { .. } => Topic::OtherProblems,
             Expiring { .. } | RequestOpen { .. } | CaRenewed { .. } | CaChanges { .. } => Topic::Certificates,
+            NamesUnsigned { .. } | NamesDeferred { .. } => Topic::Certificates,
             ClientExpiring { .. } | ClientCertificate { .. } => Topic::ClientCertificates,
             Healed { .. } | RollbackRecordDamaged => Topic::Disk,
             Filling { .. } | Fragmented { .. } | WasFull { .. } | NotDefragmented { .. } => Topic::Room,
