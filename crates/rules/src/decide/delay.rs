@@ -26,6 +26,11 @@ impl Delay {
         Delay { since_s: w.now_s }
     }
 
+    /// Whether the operator gives clients no time at all.
+    pub fn is_waived(w: &World) -> bool {
+        w.options.as_ref().is_ok_and(|options| options.ca_change_delay_s == 0)
+    }
+
     /// When the delay ends (Unix time, in seconds). While the options are invalid its length is unknown, so it does not
     /// end.
     pub fn ends_s(self, w: &World) -> u64 {

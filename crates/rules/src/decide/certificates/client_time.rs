@@ -52,9 +52,11 @@ impl Round<'_> {
     /// When the clients' time ends (Unix time, in seconds). A client whose relation cannot be read is told nothing, so
     /// it is waited for as long as the certificates allow, unless `ca_change_delay` is 0.
     pub fn until_s(&self, w: &World) -> u64 {
-        let is_waived = w.options.as_ref().is_ok_and(|options| options.ca_change_delay_s == 0);
-        let ends_s =
-            if w.has_unread_credentials() && !is_waived { u64::MAX } else { self.delay(w).ends_s(w) };
+        let ends_s = if w.has_unread_credentials() && !Delay::is_waived(w) {
+            u64::MAX
+        } else {
+            self.delay(w).ends_s(w)
+        };
         ends_s.min(self.latest_s())
     }
 
@@ -79,8 +81,10 @@ impl Round<'_> {
     }
 
     /// Named clients get the delay only if an operator has requested the change, and so is there to give them the new CA.
+    /// Without a delay they have no time for that, so the change does not wait for another hook either.
     fn concerns_named_clients(&self, w: &World) -> bool {
-        self.load == Load::Authority && (w.is_rotating() || is_switching(w)) && w.has_named_clients()
+        let is_requested = w.is_rotating() || is_switching(w);
+        self.load == Load::Authority && is_requested && w.has_named_clients() && !Delay::is_waived(w)
     }
 
     /// Juju passes nothing on before a hook ends.

@@ -9,6 +9,7 @@ use etcd_charm_ports::tls::Certificate;
 
 use super::ca_rotation::{has_same_ca, pending};
 use super::server_ca_progress::is_switching;
+use crate::decide::delay::Delay;
 use crate::reason::Warning;
 use crate::relations::Changes;
 use crate::relations::ca_trust::UnitTrust;
@@ -31,10 +32,9 @@ pub fn record_packed(w: &World, pair: &Pair) -> Changes {
 
 /// Whether a quiet renewal of the CA would get a notice.
 pub(super) fn is_owed(w: &World) -> bool {
-    let is_waived = w.options.as_ref().is_ok_and(|options| options.ca_change_delay_s == 0);
     let signs_requests = !w.authority.is_internal() && matches!(w.authority.signed, CsrReplies::Said(_));
     let is_requested = is_switching(w) || (w.is_rotating() && w.rotates_server_key());
-    if is_waived || !signs_requests || is_requested {
+    if Delay::is_waived(w) || !signs_requests || is_requested {
         return false;
     }
     w.has_named_clients() || packed_until_s(w) > Some(w.now_s)

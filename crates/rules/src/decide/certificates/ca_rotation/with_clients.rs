@@ -5,6 +5,8 @@ use super::*;
 use crate::decide::reports::publication::publication;
 use crate::decide::rig::worlds::{consumer, settled, three};
 use crate::decide::{Waiting, look_again_s};
+use crate::relations::access::{Grant, Holder};
+use crate::relations::ca_trust::SOURCE;
 use crate::state::store_check::StoreCheck;
 use crate::world::{Membership, Unread};
 
@@ -130,6 +132,22 @@ fn even_without_a_delay_clients_are_told_in_an_earlier_hook() {
     without_clients.related.clear();
     without_clients.options.as_mut().unwrap().ca_change_delay_s = DELAY_S;
     assert_eq!(next(&without_clients), write(&new, &both));
+}
+
+/// No hook follows on a single unit.
+#[test]
+fn without_a_delay_only_related_applications_need_an_earlier_hook() {
+    let (mut w, new, both) = trusting_both(0, 1);
+    let certificate = Some(new.server_certificate.clone());
+    let alice = Grant { certificate, ..Grant::new(Holder::Person, "alice", "alice") };
+    w.peers.access.grants.insert("alice".into(), alice);
+    w.peers.own.insert(SOURCE.into(), "internal".into());
+    let related = std::mem::take(&mut w.juju.related);
+    assert_eq!(next(&w), None, "the named client gets the delay");
+    w.options.as_mut().unwrap().ca_change_delay_s = 0;
+    assert_eq!(next(&w), write(&new, &both));
+    w.related = related;
+    assert_eq!(next(&w), None);
 }
 
 #[test]
