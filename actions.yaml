@@ -426,11 +426,12 @@ upgrade:
 downgrade:
   description: |
     Prepare a cluster that runs etcd 3.6 or later for a downgrade to the previous minor version. Run this action on the
-    leader. It saves a snapshot first, and restarts nothing.
+    leader. It saves a snapshot first.
 
     Afterwards, set `channel` or `bin-source` to the previous minor version, and the units will downgrade one at a time.
-    If etcd was installed from an attached snap, attach a snap of that version instead, and run the `install` action on
-    one unit at a time.
+    If the option already names that version, they start at once; otherwise the action restarts nothing. If etcd was
+    installed from an attached snap, attach a snap of that version instead, and run the `install` action on one unit at
+    a time.
   params:
     check:
       type: boolean

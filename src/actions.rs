@@ -115,10 +115,11 @@ impl Action {
             | Restart(_)
             | ReplaceData(_)
             | RotateCa(_)
+            | Downgrade(_)
             | Defrag(_) => Follows::OwnHook,
-            AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups(_) | VerifyBackup(_)
-            | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)
-            | RestoreKeys(_) | CisBenchmark(_) => Follows::Nothing,
+            AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups(_) | VerifyBackup(_) | Health
+            | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_) | RestoreKeys(_)
+            | CisBenchmark(_) => Follows::Nothing,
         }
     }
 
@@ -176,12 +177,8 @@ impl Action {
             Action::Debug => debug::run(context, &observed.local().await, tools).await,
             Action::Defrag(given) => Box::pin(defrag::run(call, observed.seen()?, &given)).await,
             Action::Downgrade(given) => {
-                downgrade::run(
-                    &call.on_leader(observed, "downgrade the cluster", "", given.check)?,
-                    &given,
-                    tools,
-                )
-                .await
+                let world = call.on_leader(observed, "downgrade the cluster", "", given.check)?;
+                downgrade::run(call, &world, &given).await
             }
             Action::Health => Box::pin(health::run(call, observed)).await,
             Action::Install => install::run(observed.seen()?, tools).await,

@@ -8,13 +8,14 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::clock;
 use etcd_charm_ports::juju::{RelationId, Status, StatusKind, Tools};
 use etcd_charm_rules::decide::backups::refused_store;
 use etcd_charm_rules::decide::reports::application_status;
 use etcd_charm_rules::decide::reports::publication::{self, Publication};
 use etcd_charm_rules::options::CertificateAuthority;
 use etcd_charm_rules::reason::{CertificateReason, Flag, Reason, Warning};
-use etcd_charm_rules::relations::cluster::{INQUIRY, LOG, RECOVERY};
+use etcd_charm_rules::relations::cluster::{INQUIRY, LOG, RECOVERY, SLOW_RESTART};
 use etcd_charm_rules::relations::recovery_mark::RecoveryMark;
 use etcd_charm_rules::world::{Reading, World};
 
@@ -97,6 +98,16 @@ pub async fn mark(world: &World, mark: &RecoveryMark, tools: &Tools) -> Result<(
     let change = [(RECOVERY.to_owned(), Some(mark.to_string()))].into();
     let told = tools.relation_set(relation, &change).await;
     told.context("cannot notify the other units of the recovery")
+}
+
+/// Triggers a hook on the other units, after a change in etcd that Juju does not announce.
+///
+/// # Errors
+/// Juju does not accept it.
+pub async fn wake_peers(world: &World, tools: &Tools) -> Result<()> {
+    let Some(relation) = &world.peers.relation else { return Ok(()) };
+    let change = [(SLOW_RESTART.to_owned(), Some(clock::now_s().to_string()))].into();
+    tools.relation_set(relation, &change).await.context("cannot notify the other units")
 }
 
 /// Publishes where this unit's log ends, for comparing the survivors, and asks the other units for theirs.

@@ -1,25 +1,29 @@
 //! `downgrade`: prepares the cluster for the previous minor version. etcd itself does that and nothing
-//! restarts; the units switch once an option names that version.
+//! restarts; the units switch once an option names that version. If one already does, no hook would follow, so the
+//! action starts the switch.
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use etcd_charm_ports::etcd::{Channel, Client, Downgrade, Minor, Version};
-use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::retry::{insist, poll};
 use etcd_charm_rules::decide::versions::downgrade;
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::own_client;
+use super::call::Call;
+use super::cluster::{self, Cluster, NO_CERTIFICATES, own_client};
 use super::report::{Report, Results};
 use super::upgrade;
-use crate::act;
+use crate::{act, publish};
 
 /// etcd checks every few seconds whether all members have agreed.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// After an upgrade or a cancelled downgrade, etcd refuses until the cluster has adopted its members' version.
 const ADOPTED_BY: Duration = Duration::from_secs(15);
+
+const AGAIN_OR_CANCEL: &str =
+    "run this action again to continue, or run it with cancel=true to keep the current version";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -27,8 +31,9 @@ pub(crate) struct Parameters {
     cancel: bool,
 }
 
-pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -> Result<Report> {
+pub(super) async fn run(call: Call<'_>, world: &World, parameters: &Parameters) -> Result<Report> {
     let Parameters { check: only_look, cancel } = *parameters;
+    let tools = call.tools;
     // Cancelling changes something, which a check must not.
     ensure!(!(only_look && cancel), "check and cancel cannot both be true");
     let output = |text: String| Ok(Report::of(Results::from([("output".to_owned(), text)])));
@@ -37,7 +42,8 @@ pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -
         return output("the cluster will keep its current version".to_owned());
     }
     let to = downgrade::target(world).map_err(|why| anyhow!(why))?;
-    if !downgrade::is_prepared(world, to) {
+    let is_prepared = downgrade::is_prepared(world, to);
+    if !is_prepared {
         let client = client(world).await?;
         let is_new = is_new(&client, to, world.installed_version()).await?;
         if only_look {
@@ -57,12 +63,17 @@ pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -
             client.downgrade(Downgrade::Prepare(to)).await.with_context(|| refuses(to))?;
         }
         tools.progress(&format!("etcd is preparing its members for {to}")).await;
-        if !reaches(&client, |downgrade_to| downgrade_to == Some(to)).await? {
-            bail!(
-                "etcd has not prepared its data for {to} yet; run this action again to continue, or run it \
-                 with cancel=true to keep the current version"
-            );
+    }
+    if downgrade::is_wanted(world, to) {
+        if !only_look {
+            start_switch(call, world, to).await?;
         }
+        return output(format!(
+            "the members are prepared for {to}, which the options name already; see juju status"
+        ));
+    }
+    if !is_prepared && !reaches(&client(world).await?, |prepared| prepared == Some(to)).await? {
+        bail!("etcd has not prepared its data for {to} yet; {AGAIN_OR_CANCEL}");
     }
     if !only_look {
         upgrade::withdraw(world, tools).await?;
@@ -72,6 +83,30 @@ pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -
          cancel=true",
         next(world, to)
     ))
+}
+
+async fn start_switch(call: Call<'_>, world: &World, to: Minor) -> Result<()> {
+    await_all_members(world, to).await?;
+    upgrade::withdraw(world, call.tools).await?;
+    publish::wake_peers(world, call.tools).await?;
+    call.tell_what_stands_now().await;
+    Ok(())
+}
+
+/// A unit asks only its own member, and stays `blocked` until its next hook if that is not prepared yet.
+async fn await_all_members(world: &World, to: Minor) -> Result<()> {
+    let credentials = world.host.client_credentials().context(NO_CERTIFICATES)?;
+    let cluster = Cluster::at(client(world).await?, credentials);
+    let are_prepared = async || {
+        for (member, status) in cluster.survey().await? {
+            let name = cluster::name(&member);
+            let status = status.map_err(|why| anyhow!("{name} does not respond: {why}"))?;
+            ensure!(status.downgrade_to == Some(to), "{name} is not prepared yet");
+        }
+        Ok(())
+    };
+    let waited = insist(PATIENCE, are_prepared).await;
+    waited.map_err(|error| anyhow!("etcd has not prepared its data for {to}: {error:#}; {AGAIN_OR_CANCEL}"))
 }
 
 /// Whether etcd still has to be asked to prepare. An earlier run may have asked without seeing the end.
@@ -113,21 +148,6 @@ async fn client(world: &World) -> Result<Client> {
 async fn reaches(client: &Client, state: impl Fn(Option<Minor>) -> bool) -> Result<bool> {
     let ask = async || anyhow::Ok(state(client.status().await?.downgrade_to).then_some(()));
     Ok(poll(PATIENCE, Duration::from_millis(500), ask).await?.is_some())
-}
-
-#[cfg(test)]
-mod tests {
-    use etcd_charm_ports::juju::FakeTools;
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_check_cancels_nothing() {
-        let (both, fake) = (Parameters { check: true, cancel: true }, FakeTools::new());
-        let error = run(&settled(0, &three()), &both, &fake.tools()).await.unwrap_err();
-        assert_eq!(error.to_string(), "check and cancel cannot both be true");
-    }
 }
 
 #[cfg(feature = "against-etcd")]

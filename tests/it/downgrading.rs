@@ -3,12 +3,14 @@
 use crate::OLD;
 use crate::sim::{Blocked, Kind, Model, RESTART_MS, Writer, wait_until};
 use crate::upgrading::version;
-use crate::walking::move_to;
+use crate::walking::{assert_on, move_to};
 
 #[test]
 fn a_cluster_goes_from_3_7_to_3_5_and_back_under_a_writer() {
     let model = Model::with_cluster(Kind { juju: "3.6", channel: "3.7/stable", machines: None }, 3);
-    model.make_consumer("consumer");
+    model.run(&["model-config", "update-status-hook-interval=60m"]);
+    // The lowest unit switches first, so the action must wake it.
+    model.make_leader("etcd/2").make_consumer("consumer");
     let before = model.member_ids("etcd/0");
     let writer = Writer::start(&model, "consumer/0");
     let downgrade = |words: &[&str]| model.action(&model.leader(), &[&["downgrade"], words].concat());
@@ -21,10 +23,12 @@ fn a_cluster_goes_from_3_7_to_3_5_and_back_under_a_writer() {
     let (looked, failure) = downgrade(&["check=true"]);
     assert_eq!((looked["output"].as_str(), failure), (Some("all members can be downgraded to 3.6"), None));
     assert_eq!(looked["next"], "juju run etcd/leader downgrade --wait=30m\n");
+    model.wait_all_idle();
+    model.wait_all_blocked(first);
     let (told, failure) = downgrade(&[]);
     assert_eq!(failure, None, "{told}");
-    model.check_all().settle(3);
-    move_to(&model, "3.6/stable");
+    model.settle(3);
+    assert_on(&model, "3.6/stable");
 
     let (told, failure) = downgrade(&[]);
     assert_eq!(failure, None, "{told}");

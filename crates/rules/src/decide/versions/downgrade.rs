@@ -3,11 +3,17 @@
 
 use etcd_charm_ports::etcd::{Minor, Version, WITHOUT_V2};
 
+use super::goal;
 use crate::world::{World, versions};
 
 /// All members are prepared for this older version.
 pub fn is_prepared(w: &World, minor: Minor) -> bool {
     w.own_status().is_some_and(|own| own.downgrade_to == Some(minor))
+}
+
+/// Whether `channel` or `bin-source` already names this older version.
+pub fn is_wanted(w: &World, minor: Minor) -> bool {
+    goal::leads_to(w, minor)
 }
 
 /// This member's data can be read by the previous minor version: it was prepared for that, or a voter still
