@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use etcd_charm_ports::juju::{Context, Tools};
+use etcd_charm_rules::decide::backups::verdict;
 use etcd_charm_rules::decide::reports::last_status::LastStatus;
 use etcd_charm_rules::decide::reports::status;
 use etcd_charm_rules::decide::{self, Next};
@@ -89,6 +90,7 @@ async fn explained(world: World, reason: Reason) -> (World, Reason) {
 async fn settle(facts: &Facts, tools: &Tools) -> Result<(World, Reason)> {
     let begun = Instant::now();
     let mut hook = HookLoop::default();
+    let mut has_awaited_backups = false;
     loop {
         let attempts = hook.begin_observation(begun.elapsed());
         let world = observe::world(facts, tools, attempts, decide::needs_old_records).await?;
@@ -98,6 +100,10 @@ async fn settle(facts: &Facts, tools: &Tools) -> Result<(World, Reason)> {
             act::give_back_left_lock(&world).await;
         }
         match hook.follow(next, &world, begun.elapsed())? {
+            Directive::Finish(reason) if !has_awaited_backups && verdict::is_awaited(&world, &reason) => {
+                has_awaited_backups = true;
+                act::await_backup_report(verdict::is_given).await;
+            }
             Directive::Finish(reason) => return Ok((world, reason)),
             Directive::Observe => {}
             Directive::Sleep(sleep) => wait(sleep, &world, tools).await,

@@ -13,13 +13,14 @@ use etcd_charm_ports::paths::backups::{
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::backups::{
-    BackupReport, BackupService, Location, Settings, StoreCheck, StoreFailure,
+    BackupReport, BackupService, Location, REPORT_TIMEOUT_S, Settings, StoreCheck, StoreFailure,
 };
 
 use crate::observe;
 
-/// How long a status waits for the service's report. The service writes one as it starts, and then every two seconds.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a status waits for the service's report. The service writes one as it starts, one with its verdict, and
+/// then one every two seconds.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(REPORT_TIMEOUT_S);
 
 /// Waits for a report that meets the condition. After a timeout, the next `update-status` corrects the status.
 pub(crate) async fn await_backup_report(condition: impl Fn(&BackupReport) -> bool) {
@@ -66,7 +67,7 @@ pub(super) async fn start(settings: &Settings, running: Option<&BackupService>) 
     };
     // The trial run uses a unit file without the directory: a share that hangs would hold up the hook.
     host::BACKUPS.start(&unit(share), &unit(None), prepare).await?;
-    if running.is_none_or(|service| service.will_have_notice(settings)) {
+    if running.is_none_or(|service| service.will_check_store(settings)) {
         await_backup_report(|report| report.store_check != StoreCheck::Pending).await;
     }
     Ok(())

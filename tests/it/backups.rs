@@ -7,6 +7,7 @@ mod key_file;
 pub mod scheduled;
 mod single_keys;
 mod truth;
+mod verdict;
 mod way_back;
 mod without_juju;
 

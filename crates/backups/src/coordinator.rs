@@ -12,8 +12,10 @@
 //! - `jobs`: who does the long work, and when?
 //! - `pruning`, `retention_delay` and `early_cut`: what is deleted, and when?
 //! - `store_check`: do the store's present location and credentials work?
+//! - `refused_upload`: does the store accept uploads?
 //! - `previous_stores`: have the backups followed a move to another store?
 //! - `trouble` and `report`: how healthy are the backups?
+//! - `verdict`: what of that may a hook show right after a start?
 
 pub(crate) mod clocks;
 mod divergence;
@@ -27,6 +29,7 @@ mod listing_schedule;
 mod previous_stores;
 mod pruning;
 mod recording;
+mod refused_upload;
 mod report;
 mod retention_delay;
 pub(crate) mod reversion;
@@ -37,6 +40,7 @@ mod store_check;
 pub(super) mod tests;
 pub(crate) mod trouble;
 mod uploads;
+mod verdict;
 pub(crate) mod view;
 
 use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion};
@@ -101,6 +105,8 @@ pub(crate) struct Coordinator {
     proved_tip: Option<Tip>,
     /// Since when the listings have shown that nobody brings this member's writes to the store.
     vacant_since: Option<ServiceTime>,
+    /// Since its start, the service has compared the whole store with its member, and has tried a missing marker.
+    has_verdict: bool,
 
     recorder: Recorder,
     /// The origins that the store lacks, of this unit's published timelines.
@@ -129,6 +135,7 @@ impl Coordinator {
             findings: None,
             proved_tip: None,
             vacant_since: None,
+            has_verdict: false,
             recorder: Recorder::Idle,
             unsent_origins: Vec::new(),
             jobs: JobTimers::default(),

@@ -24,6 +24,7 @@ use anyhow::{Context as _, Result, ensure};
 use etcd_charm_ports::etcd::{self, Client};
 use etcd_charm_ports::host::{self, record};
 use etcd_charm_ports::paths::{self, backups};
+use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::world::backups::Location;
 use futures_util::future::join_all;
 use tokio::signal::unix::{SignalKind, signal};
@@ -231,7 +232,8 @@ async fn upload(shared: &Shared) {
     }
 }
 
-/// Writes the reports every two seconds, and saves the state every third time.
+/// Writes the reports every two seconds, and at once when a hook may be waiting for the verdict. Saves the state every
+/// third time.
 async fn report(shared: &Shared) {
     for round in (0..3).cycle() {
         // The first save comes soon, so that a service that keeps dying still remembers what it has seen.
@@ -241,7 +243,12 @@ async fn report(shared: &Shared) {
         if let Err(error) = write_reports(shared, &shared.places.reports) {
             tracing::warn!("cannot write the report: {error:#}");
         }
-        sleep(2 * SECOND).await;
+        if shared.coordinator().is_verdict_pending() {
+            let has_verdict = async || (!shared.coordinator().is_verdict_pending()).then_some(()).ok_or(());
+            let _ = insist(2 * SECOND, has_verdict).await;
+        } else {
+            sleep(2 * SECOND).await;
+        }
     }
 }
 

@@ -30,7 +30,7 @@ use object_store::path::{Path, PathPart};
 use object_store::{ListResult, ObjectStore};
 use tokio::time::Instant;
 
-pub(crate) use self::problem::{denies_access, problem_of};
+pub(crate) use self::problem::{denies_access, is_lasting_refusal, problem_of};
 pub use self::retries::Retries;
 use self::route::Route;
 use self::tail::KnownTail;

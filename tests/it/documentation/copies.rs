@@ -15,9 +15,7 @@ mod long {
         assert!(output.status.success(), "{output:?}");
         let rclone = given("RCLONE_PROGRAM").display().to_string();
         model.run(&["scp", &rclone, &format!("{S3}:/usr/local/bin/rclone")]);
-        let script = include_str!("minio_users.py");
-        model.shell(S3, &format!("/usr/bin/python3 - /tmp/users.zip <<'END'\n{script}END"));
-        model.shell(S3, "s3 PUT minio/admin/v3/import-iam /tmp/users.zip");
+        model.add_minio_users();
     }
 
     #[test]

@@ -54,6 +54,13 @@ impl Model {
         self.run(&words.collect::<Vec<_>>());
     }
 
+    /// Makes MinIO accept `NEW-ACCESS-KEY` for everything, and `READ-ACCESS-KEY` only for listing and reading.
+    pub fn add_minio_users(&self) {
+        let script = include_str!("minio_users.py");
+        self.shell(S3, &format!("/usr/bin/python3 - /tmp/users.zip <<'END'\n{script}END"));
+        self.shell(S3, "s3 PUT minio/admin/v3/import-iam /tmp/users.zip");
+    }
+
     /// Stops the server, and saves what it has in this file of the host.
     pub fn carry_away_objects(&self, archive: &Path) {
         self.run_action(S3, &["stop"]);

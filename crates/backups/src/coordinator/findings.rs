@@ -128,6 +128,8 @@ impl Coordinator {
             self.check_reversion(source, answer);
         }
         self.reconsider_role(&findings, spool, writer);
+        self.remember_losses();
+        self.check_refused_upload(spool);
     }
 
     fn lineage(&self, source: &Source, mut answer: Answer) -> Lineage {

@@ -87,6 +87,10 @@ impl ListingSchedule {
         matches!(self.last, Some(Attempt::Succeeded(_)))
     }
 
+    pub fn has_last_failed(&self) -> bool {
+        matches!(self.last, Some(Attempt::Failed(_)))
+    }
+
     /// `accept-loss` takes a full backup, and accepts every flaw that a complete listing shows, which may be none. If
     /// one still seems open after either, this unit may have missed a late upload, and it lists everything again.
     pub fn compare(&mut self, before: &View, view: &View, now: ServiceTime) {

@@ -34,6 +34,8 @@ impl Coordinator {
             problem: trouble.as_ref().map(|trouble| trouble.problem(failures)).unwrap_or_default(),
             is_critical: matches!(trouble, Some(Trouble::Critical(_))),
             may_pass: self.now() < self.member_absent_at + UNCONFIRMED_MAX,
+            lasting: self.lasting_trouble(failures, no_key),
+            is_verdict_pending: self.is_verdict_pending(),
             figures: self.figures(),
             pending_retention: self.pending_retention(),
             lost_writes: self.lost_writes(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use etcd_charm_ports::etcd::ClusterId;
-use etcd_charm_rules::world::backups::Settings;
+use etcd_charm_rules::world::backups::{LastingTrouble, Settings};
 use etcd_charm_rules::world::retention::Retention;
 use serde::{Deserialize, Serialize};
 
@@ -123,6 +123,9 @@ pub struct KnownStore {
     pub read_back_due: ServiceTime,
     /// The last object that was read back, while a round is under way.
     pub read_until: Option<(TimelineId, Point)>,
+    /// The last complete listing's warning about losses, or about backups that were left in a previous store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) losses: Option<LastingTrouble>,
     /// The options with which the service last started. Unlike the other fields, this one outlasts a change of store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) retention: Option<Retention>,

@@ -8,12 +8,13 @@ use etcd_charm_rules::world::backups::{Settings, StoreCheck, StoreFailure};
 use serde::{Deserialize, Serialize};
 
 use super::Coordinator;
+use super::refused_upload::RefusedUpload;
 
 /// So many locations with their credentials are remembered as having worked.
 const REMEMBERED_MAX: usize = 16;
 
 /// The locations and credentials that this unit has used, as digests.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct StoreAccess {
     present: String,
@@ -24,6 +25,9 @@ pub(super) struct StoreAccess {
     /// Why the check of `present` has last failed. It is saved, so that a reboot does not hide a refusal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     failure: Option<StoreFailure>,
+    /// The last upload with `present`, if the store has refused it. That has no effect on the check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_upload: Option<RefusedUpload>,
 }
 
 impl StoreAccess {
@@ -33,11 +37,14 @@ impl StoreAccess {
         let present = digest(settings);
         match last {
             Some(last) if last.present == present => last,
-            Some(last) => StoreAccess { present, is_listed: false, worked: last.worked, failure: None },
-            None if was_in_use => {
-                StoreAccess { worked: vec![present.clone()], present, is_listed: true, failure: None }
-            }
-            None => StoreAccess { present, is_listed: false, worked: Vec::new(), failure: None },
+            Some(last) => StoreAccess { present, worked: last.worked, ..StoreAccess::default() },
+            None if was_in_use => StoreAccess {
+                worked: vec![present.clone()],
+                present,
+                is_listed: true,
+                ..StoreAccess::default()
+            },
+            None => StoreAccess { present, ..StoreAccess::default() },
         }
     }
 

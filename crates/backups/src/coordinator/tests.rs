@@ -1,6 +1,7 @@
 //! Who does what when, and what is reported. The simulation has the cases that take several units and faults.
 
 mod retention;
+mod verdict;
 
 use std::time::Duration;
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use etcd_charm_ports::times::lasting;
 use etcd_charm_rules::reason::BackupProblem;
+use etcd_charm_rules::world::backups::LastingTrouble;
 use etcd_charm_rules::world::limits::{BACKUP_OVERDUE_S, LOG_FAR_BEHIND_S};
 
 use super::Coordinator;
@@ -77,6 +78,8 @@ pub(crate) struct Cause(Option<String>);
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub(crate) enum Warning {
     TaskFails(String),
+    /// Trouble that may date from before the service's start.
+    Remembered(LastingTrouble),
     #[display("this unit's member does not respond")]
     MemberSilent,
     #[display("the store has not responded for {}", lasting(_0.as_secs()))]
@@ -151,29 +154,20 @@ impl Coordinator {
     }
 
     fn warning(&self, failure: Option<&Failure<'_>>, no_key: Option<&str>) -> Option<Warning> {
-        let unconfirmed = self.saved.lag.unconfirmed_for(self.now());
-        let is_unconfirmed = unconfirmed >= UNCONFIRMED_MAX;
         if let Some(failure) = failure
-            && (is_unconfirmed || failure.duration >= FAILING_AFTER)
+            && self.is_reported(failure)
         {
             return Some(Warning::TaskFails(failure.why.to_owned()));
         }
-        if is_unconfirmed {
+        if let Some(refusal) = self.upload_refusal() {
+            return Some(Warning::Remembered(refusal.clone()));
+        }
+        let unconfirmed = self.saved.lag.unconfirmed_for(self.now());
+        if unconfirmed >= UNCONFIRMED_MAX {
             return Some(self.why_unconfirmed(unconfirmed));
         }
-        if let Some(why) = no_key
-            && (self.settings.keys.is_some() || self.settings.key_file.is_some())
-        {
-            return Some(Warning::UnusableIdentity(why.to_owned()));
-        }
-        if let Some(view) = self.view() {
-            let losses: Vec<Flaw> = view.open_flaws().cloned().collect();
-            if !losses.is_empty() {
-                return Some(self.loss_warning(losses));
-            }
-            if view.full.is_some() && view.full_due.is_none() {
-                return Some(Warning::ScheduleEnded);
-            }
+        if let Some(warning) = self.content_warning(no_key) {
+            return Some(warning);
         }
         let time = self.time();
         if time.earliest != time.latest {
@@ -183,6 +177,22 @@ impl Coordinator {
             return Some(Warning::DrillOverdue);
         }
         self.uncopied_warning()
+    }
+
+    pub(super) fn is_reported(&self, failure: &Failure<'_>) -> bool {
+        failure.duration >= FAILING_AFTER || self.saved.lag.unconfirmed_for(self.now()) >= UNCONFIRMED_MAX
+    }
+
+    /// The warning about the settings or about what the store contains, which no waiting can end.
+    pub(super) fn content_warning(&self, no_key: Option<&str>) -> Option<Warning> {
+        if let Some(why) = no_key
+            && (self.settings.keys.is_some() || self.settings.key_file.is_some())
+        {
+            return Some(Warning::UnusableIdentity(why.to_owned()));
+        }
+        let has_schedule_ended =
+            self.view().is_some_and(|view| view.full.is_some() && view.full_due.is_none());
+        self.losses_warning().or(has_schedule_ended.then_some(Warning::ScheduleEnded))
     }
 
     fn why_unconfirmed(&self, unconfirmed: Duration) -> Warning {

@@ -108,7 +108,7 @@ async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
     };
     shared.save()?;
     if let Job::Full(why) = job {
-        let full = taker.take().await?;
+        let full = shared.note_upload(taker.take().await)?;
         tracing::info!("took the full backup {}: {why}", full.id);
         shared.coordinator().took_full();
     } else {

@@ -5,7 +5,7 @@ use etcd_charm_rules::reason::BackupProblem;
 use etcd_charm_rules::world::backups::Location;
 use tokio::sync::Mutex;
 
-use super::shared::{Shared, Task, random_writer};
+use super::shared::{Shared, Task, in_one_line, random_writer};
 use crate::catalog::listing::{self, Depth};
 use crate::catalog::{Manifest, Source, audit, history};
 use crate::coordinator::{Audit, Found, ListingStart, view};
@@ -65,7 +65,13 @@ impl<'a> Lister<'a> {
             shared.close_store();
             return Err(error);
         }
-        self.mark(&known.source).await
+        let marked = self.mark(&known.source).await;
+        // Every listing tries a missing marker again, so even a brief failure can be reported.
+        if let Err(error) = &marked {
+            shared.note_refused_upload(error);
+        }
+        shared.coordinator().end_marking();
+        marked
     }
 
     /// Tries new settings with a single list request, because a hook waits for the result and a complete listing can
@@ -73,7 +79,7 @@ impl<'a> Lister<'a> {
     async fn check_store(&self) -> Result<()> {
         let shared = self.shared;
         let fail = |error: &Error| {
-            let why = format!("{error:#}").replace(char::is_control, " ");
+            let why = in_one_line(error);
             let problem = store::problem_of(error).unwrap_or(match shared.settings.location {
                 Location::Directory(_) => BackupProblem::DirectoryUnusable,
                 Location::Bucket(_) | Location::Container(_) => BackupProblem::default(),
@@ -132,6 +138,7 @@ impl<'a> Lister<'a> {
         };
         writer.create_folder().await?;
         writer.put(&source.path(&name), Vec::new()).await?;
+        shared.coordinator().upload_succeeds();
         shared.coordinator().list_again();
         Ok(())
     }

@@ -11,7 +11,7 @@ use etcd_charm_ports::etcd::Client;
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::paths::backups::SPOOL;
 use etcd_charm_rules::reason::BackupProblem;
-use etcd_charm_rules::world::backups::{BackupReport, Settings};
+use etcd_charm_rules::world::backups::{BackupReport, LastingTrouble, Settings};
 
 use super::recorder::MemberState;
 use super::spool::Spool;
@@ -171,7 +171,7 @@ impl Shared {
             Ok(_) if before.is_some() => tracing::info!("{task:?} no longer fails"),
             Ok(_) => {}
             Err(error) => {
-                let why = format!("{error:#}").replace(char::is_control, " ");
+                let why = in_one_line(error);
                 let problem = match task {
                     Task::Member => Some(BackupProblem::MemberSilent),
                     _ => store::problem_of(error),
@@ -184,6 +184,21 @@ impl Shared {
             }
         }
         outcome.ok()
+    }
+
+    /// Tells the `Coordinator` whether the store has accepted or refused an upload. Other failures say neither.
+    pub fn note_upload<T>(&self, outcome: Result<T>) -> Result<T> {
+        match &outcome {
+            Ok(_) => self.coordinator().upload_succeeds(),
+            Err(error) if store::is_lasting_refusal(error) => self.note_refused_upload(error),
+            Err(_) => {}
+        }
+        outcome
+    }
+
+    pub fn note_refused_upload(&self, error: &Error) {
+        let problem = store::problem_of(error).unwrap_or_default();
+        self.coordinator().upload_is_refused(LastingTrouble { why: in_one_line(error), problem });
     }
 
     pub fn report(&self) -> BackupReport {
@@ -218,16 +233,23 @@ impl Shared {
         while let Some(origin) = { self.coordinator().unsent_origin() } {
             // The timeline must outlast a kill once the store knows it.
             self.save()?;
-            self.store()?.writer(&self.settings).put(&format!("{source}/{origin}"), Vec::new()).await?;
+            let name = format!("{source}/{origin}");
+            self.note_upload(self.store()?.writer(&self.settings).put(&name, Vec::new()).await)?;
             self.coordinator().note_sent(origin);
         }
         for segment in self.spool.waiting() {
             if self.coordinator().disposition(&segment) == Disposition::Upload {
-                self.spool.upload(&segment, self.store()?.writer(&self.settings), source).await?;
+                let uploaded =
+                    self.spool.upload(&segment, self.store()?.writer(&self.settings), source).await;
+                self.note_upload(uploaded)?;
             }
         }
         Ok(())
     }
+}
+
+pub(super) fn in_one_line(error: &Error) -> String {
+    format!("{error:#}").replace(char::is_control, " ")
 }
 
 /// A number that tells this unit's next timeline from those that others found at the same time.

@@ -234,7 +234,8 @@ async fn a_refused_listing_needs_the_operator_unless_the_store_is_busy_or_the_cl
 
 #[tokio::test]
 async fn a_container_tells_a_wrong_clock_from_a_wrong_key_only_by_a_detail() {
-    for (detail, is_lasting) in [("Request date header too old", false), ("The MAC signature differs", true)] {
+    for (detail, is_lasting) in [("Request date header too old", false), ("The MAC signature differs", true)]
+    {
         let body = format!(
             "<Error><Code>AuthenticationFailed</Code><Message>No.</Message>\
              <AuthenticationErrorDetail>{detail}</AuthenticationErrorDetail></Error>"
@@ -242,5 +243,18 @@ async fn a_container_tells_a_wrong_clock_from_a_wrong_key_only_by_a_detail() {
         let (address, _) = serve(move |_| ("403 Forbidden".to_owned(), body.clone())).await;
         let error = container(&address).children("").await.unwrap_err();
         assert_eq!(denies_access(&error), is_lasting, "{detail}");
+    }
+}
+
+#[tokio::test]
+async fn a_busy_store_has_not_refused_an_upload_for_good() {
+    for (status, code, is_lasting) in [
+        ("403 Forbidden", "AccessDenied", true),
+        ("507 Insufficient Storage", "XMinioStorageFull", true),
+        ("503 Service Unavailable", "SlowDown", false),
+    ] {
+        let store = failing(status, code).await;
+        let error = store.writer(&settings(ClusterId(1), 0)).put("a", vec![]).await.unwrap_err();
+        assert_eq!(is_lasting_refusal(&error), is_lasting, "{status}");
     }
 }

@@ -44,6 +44,13 @@ pub(crate) fn denies_access(error: &Error) -> bool {
         || failed.mentions(&NO_STORE)
 }
 
+/// Whether the store has refused a request, and not because it is busy or failing just now.
+pub(crate) fn is_lasting_refusal(error: &Error) -> bool {
+    let is_temporary = |failed: &CallFailed| matches!(failed.status(), Some(408 | 429 | 500 | 502..=504));
+    let is_refused = |failed: &CallFailed| failed.is_refusal && !is_temporary(failed);
+    error.is::<StoreFull>() || error.downcast_ref().is_some_and(is_refused)
+}
+
 /// The kind of this error, if it comes from a store or from a lack of disk space.
 pub(crate) fn problem_of(error: &Error) -> Option<BackupProblem> {
     if error.is::<NoSpace>() || error.is::<StoreFull>() {

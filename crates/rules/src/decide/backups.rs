@@ -7,6 +7,7 @@
 pub(crate) mod encryption;
 pub mod notices;
 pub mod refused_store;
+pub mod verdict;
 
 use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::quota_bytes;
@@ -24,7 +25,7 @@ use crate::relations::s3::{self, Bucket};
 use crate::relations::{Changes, Endpoint};
 use crate::state::recovery::Recovery;
 use crate::step::{Step, StepKind};
-use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, StoreCheck, WAITING_S};
+use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, WAITING_S};
 use crate::world::{Reading, Related, World, recoveries};
 
 /// Why the service's settings cannot be known now.
@@ -100,22 +101,25 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
         Err(Unsettled::Because(trouble)) => Some(trouble),
         Err(Unsettled::Explained) | Ok(_) => None,
     };
-    // A status stays until the next hook. So trouble that a recent start may explain is shown only in `update-status`.
-    let lasts = |service: &&BackupService| {
-        w.event == Event::UpdateStatus
-            || service
-                .report
-                .as_ref()
-                .is_none_or(|it| it.is_critical || !it.may_pass || it.store_check != StoreCheck::Passed)
-    };
-    let reported = || w.host.daemons.backups.as_ref().filter(lasts)?.trouble_with(provider(w), w.now_s);
     let waiting = || Some(BackupTrouble::LogWaits { until: times::text(drop_s(w)? * 1000)[..10].to_owned() });
     let failed = failed.map(|report| BackupTrouble::Reported {
         report,
         summary: Short::new("the backup service cannot be configured"),
     });
-    let trouble = failed.or_else(unsettled).or_else(reported).or_else(|| missing_key(w)).or_else(waiting)?;
+    let trouble =
+        failed.or_else(unsettled).or_else(|| reported(w)).or_else(|| missing_key(w)).or_else(waiting)?;
     Some(Warning::Backups { trouble })
+}
+
+/// A status stays until the next hook. So trouble that a recent start may explain is shown only in `update-status`.
+fn reported(w: &World) -> Option<BackupTrouble> {
+    let service = w.host.daemons.backups.as_ref()?;
+    match &service.report {
+        Some(report) if report.may_be_starting() && w.event != Event::UpdateStatus => {
+            report.lasting_trouble(provider(w))
+        }
+        _ => service.trouble_with(provider(w), w.now_s),
+    }
 }
 
 /// The application or the option that configures the store.
@@ -197,11 +201,19 @@ fn given_keys(w: &World) -> Option<PrivateKeys> {
     settings.keys_for_action().filter(|keys| matches!(keys, PrivateKeys::Given(_)))
 }
 
-/// The trouble if the secret that `backup_identity` names cannot be read.
+/// The trouble if the secret or the file that `backup_identity` names cannot be read.
 fn missing_key(w: &World) -> Option<BackupTrouble> {
-    let Some(KeyPlace::Secret(id)) = &w.options.as_ref().ok()?.backups.identity else { return None };
-    let (why, application) = (secret(w, id).err()?, w.unit.application().to_owned());
-    w.host.daemons.backups.as_ref().map(|_| BackupTrouble::NoKey { id: id.clone(), why, application })
+    let service = w.host.daemons.backups.as_ref()?;
+    match w.options.as_ref().ok()?.backups.identity.as_ref()? {
+        KeyPlace::Secret(id) => {
+            let why = secret(w, id).err()?;
+            Some(BackupTrouble::NoKey { id: id.clone(), why, application: w.unit.application().to_owned() })
+        }
+        KeyPlace::File(_) => {
+            let why = service.settings.as_ref()?.key_file.as_ref()?.error.clone()?;
+            Some(BackupTrouble::NoKeyFile { why })
+        }
+    }
 }
 
 /// The store, if there is one.
@@ -388,6 +400,14 @@ mod tests {
             assert_eq!(settings.keys, None);
             assert_eq!(settings.key_file.unwrap().error.unwrap(), "it is missing");
         }
+    }
+
+    #[test]
+    fn a_missing_key_file_is_a_warning_before_the_service_has_reported() {
+        let mut w = running();
+        w.juju.options.as_mut().unwrap().backups.identity = Some(KeyPlace::File("/root/key".into()));
+        after_reading(&mut w, KeyFileContent::NoKeys("it is missing".into()));
+        assert_eq!(note(&w).unwrap().to_string(), "backups: backup_identity: it is missing");
     }
 
     #[test]

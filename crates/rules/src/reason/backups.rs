@@ -50,6 +50,12 @@ reasons! {
         next: "grant the secret to {application}",
         help: "Backups continue, but restores and restore drills (test restores) may not have the private key that \
             decrypts the backups.";
+    NoKeyFile { why: String = "the file /root/backup.key does not exist" }
+        Active: "backup_identity: {why}",
+        short: "backup_identity cannot be read",
+        next: "copy its file to this unit",
+        help: "Backups continue, but restores and restore drills on this unit have no private key. Copy the file to \
+            every unit, or correct the option. The warning clears at the next `update-status`.";
     LowerRetention {
         effects: String = "the change log will be cut to 1 minute",
         at: String = "2026-03-15 09:30 UTC",

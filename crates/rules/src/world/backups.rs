@@ -18,6 +18,8 @@ use crate::world::retention::{PendingRetention, Retention};
 
 /// For how many seconds a service that has just been started may go without a report.
 const STARTING_S: u64 = 60;
+/// For how many seconds a hook waits for a report of the service.
+pub const REPORT_TIMEOUT_S: u64 = 10;
 /// For how many seconds log that no store has taken is kept for the next store.
 pub const WAITING_S: u64 = 7 * 86_400;
 
@@ -41,10 +43,7 @@ impl BackupService {
     /// Like [`Self::trouble`], with a short form that refers to this provider of the store.
     pub(crate) fn trouble_with(&self, provider: &str, now_s: u64) -> Option<BackupTrouble> {
         match self.report.as_ref().filter(|report| report.is_fresh(now_s)) {
-            Some(report) if report.trouble.is_some() => Some(BackupTrouble::Reported {
-                report: report.to_string(),
-                summary: report.problem.short(provider),
-            }),
+            Some(report) if report.trouble.is_some() => Some(report.as_trouble(provider)),
             Some(BackupReport { store_check: StoreCheck::Failed(failure), .. }) => {
                 Some(BackupTrouble::Reported {
                     report: failure.why.clone(),
@@ -66,14 +65,10 @@ impl BackupService {
         }
     }
 
-    /// Whether the status must wait for a report after a restart with these settings, because that may have a warning.
-    pub fn will_have_notice(&self, settings: &Settings) -> bool {
-        let is_lower =
-            self.settings.as_ref().is_some_and(|old| !settings.retention().covers(old.retention()));
+    /// Whether the service has yet to list the store with the location and the credentials in these settings.
+    pub fn will_check_store(&self, settings: &Settings) -> bool {
         let is_new_store = self.settings.as_ref().is_none_or(|old| old.location != settings.location);
-        let had_warning =
-            |report: &BackupReport| report.has_notice() || report.store_check != StoreCheck::Passed;
-        is_lower || is_new_store || self.report.as_ref().is_some_and(had_warning)
+        is_new_store || self.report.as_ref().is_some_and(|report| report.store_check != StoreCheck::Passed)
     }
 
     /// Whether every write that is a minute old is known to be in the store, and nothing else is wrong.
@@ -217,6 +212,11 @@ pub struct BackupReport {
     /// The service or its member has only just started, which may be the only cause of the trouble.
     #[serde(default)]
     pub may_pass: bool,
+    /// The gravest trouble that such a start cannot explain. `trouble` may name another one.
+    pub lasting: Option<LastingTrouble>,
+    /// The service has not yet checked everything that it can check right after its start.
+    #[serde(default)]
+    pub is_verdict_pending: bool,
     /// The state of the backups in numbers, for the metrics.
     pub figures: Figures,
     /// A lower retention that is about to delete backups.
@@ -226,6 +226,16 @@ pub struct BackupReport {
     /// Whether the store has been listed since its location or credentials last changed.
     #[serde(default)]
     pub store_check: StoreCheck,
+}
+
+/// Trouble that does not end by waiting for the service or its member to start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[display("{why}")]
+pub struct LastingTrouble {
+    /// What is wrong, with its next step.
+    pub why: String,
+    /// The kind of that trouble.
+    pub problem: BackupProblem,
 }
 
 /// The result of listing the store for the first time with the present location and credentials.
@@ -256,6 +266,21 @@ pub struct StoreFailure {
 }
 
 impl BackupReport {
+    fn as_trouble(&self, provider: &str) -> BackupTrouble {
+        BackupTrouble::Reported { report: self.to_string(), summary: self.problem.short(provider) }
+    }
+
+    /// Whether a recent start of the service or of its member may be the only cause of `trouble`.
+    pub(crate) fn may_be_starting(&self) -> bool {
+        self.may_pass && !self.is_critical && self.store_check == StoreCheck::Passed
+    }
+
+    /// The trouble that a start cannot explain, with a short form that refers to this provider of the store.
+    pub(crate) fn lasting_trouble(&self, provider: &str) -> Option<BackupTrouble> {
+        let LastingTrouble { why, problem } = self.lasting.clone()?;
+        Some(BackupReport { trouble: Some(why), problem, ..self.clone() }.as_trouble(provider))
+    }
+
     /// Whether the operator has to be warned even if the backups work.
     pub fn has_notice(&self) -> bool {
         self.pending_retention.is_some() || self.lost_writes.is_some()

@@ -3,7 +3,7 @@
 use super::topic::Topic;
 use super::{Finding, Kubernetes, Measured};
 use crate::decide::reports::diagnosis::{Diagnosis, with_remedy};
-use crate::reason::{Reason, Warning};
+use crate::reason::{BackupTrouble, Reason, Warning};
 use crate::world::{Reading, World};
 
 /// A problem or a warning, as a finding.
@@ -66,6 +66,7 @@ fn of_warning(w: &World, measured: &Measured, warning: &Warning) -> Option<Diagn
             | Warning::NoAutoCompaction
             | Warning::PlainHttp
             | Warning::ClientExpiring { .. }
+            | Warning::Backups { trouble: BackupTrouble::NoKeyFile { .. } }
     );
     Some(Diagnosed { topic, finding, is_measured_too })
 }

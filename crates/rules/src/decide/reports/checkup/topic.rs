@@ -52,7 +52,9 @@ impl Topic {
             DiskFilling { .. } | WalFillsDisk { .. } | NotGrown { .. } => Topic::Room,
             KeptCopies { .. } | DataStays { .. } => Topic::Room,
             Backups { trouble: BackupTrouble::NoRecipients { .. } } => Topic::BackupsEncrypted,
-            Backups { trouble: BackupTrouble::NoKey { .. } } => Topic::BackupsKeys,
+            Backups { trouble: BackupTrouble::NoKey { .. } | BackupTrouble::NoKeyFile { .. } } => {
+                Topic::BackupsKeys
+            }
             Backups { .. } | WritesLost { .. } => Topic::BackupsTaken,
             RequestRejected { .. } | Monitor { .. } => Topic::Monitoring,
             PlainHttp | Access { .. } => Topic::ClientPort,

@@ -1,4 +1,4 @@
-"""Writes the archive from which MinIO imports the users of "Copy and move backups"."""
+"""Writes the archive from which MinIO imports a user who may write, and one who may only list and read."""
 
 import json
 import sys
