@@ -1,11 +1,12 @@
 """A pipeline that uses only the wait and the result keys of docs/how-to/automate.md.
 
-No update-status runs during the test, and nothing is polled: each effect must hold as soon as the wait returns.
+Juju runs no update-status during the test, and nothing is polled: each effect must hold when the wait returns.
 """
 
 import datetime
 import os
 import pathlib
+import time
 
 import jubilant
 import pytest
@@ -13,6 +14,8 @@ import pytest
 UPDATE_STATUS_INTERVAL = "60m"
 BASE = "ubuntu@24.04"
 CHARMS = pathlib.Path(os.environ["TEST_CHARMS"])
+# Longer than the hooks that begin a rotation, which would otherwise wait for the deadline themselves.
+CA_CHANGE_DELAY_S = 45
 UNITS = ["etcd/0", "etcd/1", "etcd/2"]
 
 
@@ -31,8 +34,13 @@ def shell(juju, unit, line):
     return juju.exec(f". /etc/profile.d/etcd.sh; {line}", unit=unit).stdout.strip()
 
 
-def age(time):
-    return datetime.datetime.now(datetime.UTC) - datetime.datetime.fromisoformat(time)
+def age(moment):
+    return datetime.datetime.now(datetime.UTC) - datetime.datetime.fromisoformat(moment)
+
+
+def wait_without_warning(juju: jubilant.Juju) -> None:
+    messages = [unit.workload_status.message for unit in wait(juju).apps["etcd"].units.values()]
+    assert messages == ["Healthy with 3 known peers"] * 3
 
 
 def deploy_store(juju):
@@ -76,7 +84,7 @@ def add_a_store_with_a_wrong_key(juju):
 
 def correct_the_key(juju):
     juju.config("s3-integrator", {"secret-key": "test-secret-key"})
-    wait(juju)
+    wait_without_warning(juju)
     for unit in UNITS:
         assert juju.run(unit, "list-backups").results["output"]
 
@@ -95,9 +103,29 @@ def restore(juju, backup_id):
     shell(juju, "etcd/0", "etcdctl put /order after")
     leader = next(name for name, unit in juju.status().apps["etcd"].units.items() if unit.leader)
     restored = juju.run(leader, "restore", {"backup-id": backup_id}, wait=1800).results["restore"]
-    wait(juju)
+    wait_without_warning(juju)
     assert [shell(juju, unit, "etcdctl get /order --print-value-only") for unit in UNITS] == ["before"] * 3
     assert "snap" in shell(juju, leader, f"ls {restored['old-data']}").split()
+
+
+def add_a_name(juju: jubilant.Juju) -> None:
+    juju.config("etcd", {"extra_sans": "etcd.example.com"})
+    wait_without_warning(juju)
+    names = "openssl x509 -in /var/snap/etcd/common/server.crt -noout -ext subjectAltName"
+    assert all("DNS:etcd.example.com" in shell(juju, unit, names) for unit in UNITS)
+
+
+def rotate_the_cas(juju: jubilant.Juju) -> None:
+    """The named client gets a deadline, after which only the wait's own update-status can continue."""
+    juju.config("etcd", {"ca_change_delay": f"{CA_CHANGE_DELAY_S}s"})
+    juju.run("etcd/leader", "package-client-credentials", {"name": "alice"})
+    wait(juju)
+    old_ca = shell(juju, "etcd/0", "cat /var/snap/etcd/common/ca.crt")
+    begun = time.monotonic()
+    juju.run("etcd/leader", "rotate-ca", {"confirm": True}, wait=600)
+    wait_without_warning(juju)
+    assert time.monotonic() - begun > CA_CHANGE_DELAY_S
+    assert all(old_ca not in shell(juju, unit, "cat /var/snap/etcd/common/ca.crt") for unit in UNITS)
 
 
 def test_each_change_is_done_when_the_wait_returns(juju):
@@ -106,3 +134,5 @@ def test_each_change_is_done_when_the_wait_returns(juju):
     add_a_store_with_a_wrong_key(juju)
     correct_the_key(juju)
     restore(juju, back_up(juju))
+    add_a_name(juju)
+    rotate_the_cas(juju)

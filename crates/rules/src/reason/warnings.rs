@@ -130,7 +130,7 @@ reasons! {
             generated earlier trust only the old CA. New names in `extra_sans` are not added until the grace period \
             ends. [Distribute new client credentials](../how-to/certificates.md#when-the-provider-renews-its-ca). To \
             end the grace period early, set `ca_change_delay=0`.";
-    CaChange { progress: CaProgress = "Changing the CA: step 2 of 3: clients have until … to load their new certificates" }
+    CaChange { progress: CaProgress = "Changing the CA: step 2 of 3: clients have until … to load their new certificates; …" }
         Active: "{progress}",
         short_from: progress.wait.short(),
         flags: Planned,
