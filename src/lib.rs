@@ -8,7 +8,7 @@
 //! charm:
 //!
 //! 1. [`reconcile::fast_path`]: if this is the regular check and everything is still healthy, nothing else
-//!    happens.
+//!    happens. Most hooks about a consumer's units end early too.
 //! 2. [`observe`] asks Juju (once per run), this machine and etcd, and fills a [`world::World`](etcd_charm_rules::world::World): plain data,
 //!    in which anything unreadable is unknown, with its cause, never absent. [`options`](etcd_charm_rules::options) has the operator's
 //!    options, checked.

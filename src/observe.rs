@@ -40,7 +40,7 @@ use etcd_charm_rules::world::{
     versions,
 };
 pub use heard::heard;
-pub use juju::{Facts, asked_again, facts};
+pub use juju::{Facts, asked_again, facts, is_staying};
 pub(crate) use kept::settled_path;
 pub use links::links_now;
 pub use place::{adopted_version, configured_room, has_users, old_records};

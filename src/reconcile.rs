@@ -1,5 +1,6 @@
 //! The one path through the charm: observe, decide, act, until nothing is left to do; then publish.
 
+mod consumer_hook;
 mod daily;
 pub mod fast_path;
 pub mod last_status;
@@ -38,6 +39,13 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     }
     // Before anything can fail: Juju does not repeat what it has announced with a hook that is skipped.
     let hook = remembered::begin(context, tools)?;
+    if let Some((last, cached)) = hook.last_full_run()
+        && consumer_hook::has_no_news(context, last, cached, tools).await
+    {
+        tracing::debug!("this hook of a consumer's unit changes nothing");
+        hook.skip();
+        return Ok(());
+    }
     crate::earlier_release::note(context);
     crate::moving_in::move_in()?;
     act::clean_up_killed_defragmentation().await;
@@ -67,7 +75,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     }
     match decide::why_hook_fails(&world, &reason) {
         Some(why) => Err(anyhow::Error::msg(why)),
-        None => hook.keep(),
+        None => hook.keep(context),
     }
 }
 

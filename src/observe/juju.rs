@@ -184,6 +184,11 @@ pub async fn asked_again(world: &World, tools: &Tools) -> Result<World> {
     Ok(now)
 }
 
+/// Whether Juju confirms that this unit is not being removed.
+pub async fn is_staying(unit: &UnitName, tools: &Tools) -> bool {
+    tools.goal_state().await.is_ok_and(|goal| goal.contains_key(unit) && !dying(&goal).contains(unit))
+}
+
 fn leadership(is_leader: bool) -> Leadership {
     if is_leader { Leadership::Leader } else { Leadership::Follower }
 }

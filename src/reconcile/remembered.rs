@@ -14,6 +14,7 @@ use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::{Answers, Context, Memory, Tools};
 use serde::{Deserialize, Serialize};
 
+use super::consumer_hook::FullRun;
 use crate::earlier_release::FileIdentity;
 
 /// Lost at every boot. The databags in it contain keys, so the services' sandboxes hide its directory.
@@ -35,9 +36,18 @@ struct Note {
     /// Since when everything in it has been valid (Unix time, in seconds).
     since_s: u64,
     answers: Answers,
+    /// The run that has left these answers.
+    run: FullRun,
 }
 
 impl Note {
+    /// If the note cannot be written, the next hook just takes longer.
+    fn leave(&self, path: &Path) {
+        if let Err(error) = self.write(path) {
+            tracing::debug!(error = %error, "could not cache Juju's responses");
+        }
+    }
+
     fn write(&self, path: &Path) -> Result<()> {
         if let Some(directory) = path.parent() {
             files::make_missing_dir(directory, 0o700)?;
@@ -61,12 +71,14 @@ pub struct Hook {
     pub tools: Tools,
     /// Where the next note goes.
     note: PathBuf,
+    /// The note that this hook has found, if it is valid.
+    earlier: Option<Note>,
     bound: String,
     since_s: u64,
 }
 
-/// Removes the note, so that only a hook that reaches [`Hook::keep`] leaves one. An action asks for
-/// everything, and leaves none.
+/// Removes the note, so that only a hook that reaches [`Hook::keep`] or [`Hook::skip`] leaves one. An action
+/// asks for everything, and leaves none.
 pub fn begin(context: &Context, tools: &Tools) -> Result<Hook> {
     begin_at(Path::new(NOTE), context, tools, clock::now_s())
 }
@@ -83,10 +95,10 @@ fn begin_at(path: &Path, context: &Context, tools: &Tools, now_s: u64) -> Result
         tools.clone()
     } else {
         let is_verified = context.charm_dir.join(VERIFY).exists();
-        let answers = note.map(|note| note.answers).unwrap_or_default();
+        let answers = note.as_ref().map(|note| note.answers.clone()).unwrap_or_default();
         tools.remembering(Memory::new(context, answers, is_verified))
     };
-    Ok(Hook { tools, note: path.to_owned(), bound, since_s })
+    Ok(Hook { tools, note: path.to_owned(), earlier: note, bound, since_s })
 }
 
 /// Whether the last run has left a note, as only a successful hook does.
@@ -100,10 +112,21 @@ pub fn forget() -> Result<()> {
 }
 
 impl Hook {
+    /// The last full run and its answers, if it has succeeded and they are still valid.
+    pub(super) fn last_full_run(&self) -> Option<(&FullRun, &Answers)> {
+        self.earlier.as_ref().map(|note| (&note.run, &note.answers))
+    }
+
+    /// Puts the earlier note back, since this hook ends without a full run.
+    pub(super) fn skip(self) {
+        if let Some(note) = &self.earlier {
+            note.leave(&self.note);
+        }
+    }
+
     /// Writes a new note, since the hook has succeeded as far as the charm is concerned. What Juju may still
-    /// reject is not in it. If it cannot be written, the next hook just takes longer. Fails only if
-    /// remembered answers were verified and some are wrong.
-    pub fn keep(self) -> Result<()> {
+    /// reject is not in it. Fails only if remembered answers were verified and some are wrong.
+    pub fn keep(self, context: &Context) -> Result<()> {
         let (answers, wrong) = self.tools.answers();
         if !wrong.is_empty() {
             bail!("{}", wrong.join("; "));
@@ -111,10 +134,8 @@ impl Hook {
         if answers == Answers::default() {
             return Ok(());
         }
-        let note = Note { bound: self.bound, since_s: self.since_s, answers };
-        if let Err(error) = note.write(&self.note) {
-            tracing::debug!(error = %error, "could not cache Juju's responses");
-        }
+        let run = FullRun::ending(context, &self.tools);
+        Note { bound: self.bound, since_s: self.since_s, answers, run }.leave(&self.note);
         Ok(())
     }
 }
@@ -181,7 +202,7 @@ mod tests {
             let hook = self.begin(version, now_s);
             assert!(!self.note().exists(), "it exists only between two hooks");
             hook.tools.config().await.unwrap();
-            hook.keep().unwrap();
+            hook.keep(&context(&self.charm(), version, false)).unwrap();
             self.juju.calls().len() - before
         }
     }
@@ -219,13 +240,22 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_skipped_hook_leaves_the_note_as_it_was() {
+        let unit = Unit::new();
+        unit.hook("3.6.0", 1000).await;
+        let before = std::fs::read(unit.note()).unwrap();
+        unit.begin("3.6.0", 1001).skip();
+        assert_eq!(std::fs::read(unit.note()).unwrap(), before);
+    }
+
+    #[tokio::test]
     async fn an_action_asks_for_everything_and_leaves_nothing() {
         let unit = Unit::new();
         unit.hook("3.6.0", 1000).await;
         let context = context(&unit.charm(), "3.6.0", true);
         let action = begin_at(&unit.note(), &context, &unit.juju.tools(), 1001).unwrap();
         action.tools.config().await.unwrap();
-        action.keep().unwrap();
+        action.keep(&context).unwrap();
         assert_eq!(unit.juju.calls().len(), 2);
         assert!(!unit.note().exists());
     }

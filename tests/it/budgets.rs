@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::sim::{Kind, Model, given, wait_until};
+use crate::sim::{Active, Blocked, Kind, Model, given, wait_until};
 use crate::{PRESENT, on_kinds};
 
 /// The number of calls by hook.
@@ -143,6 +143,7 @@ fn each_hook(model: &Model) -> Vec<(&'static str, Runs)> {
         runs.values_mut().for_each(|of_unit| of_unit.truncate(1));
         runs
     };
+    // The hooks about the consumer's units follow a full run closely, so they take their shortcut.
     vec![
         ("config-changed", runs_of(model, || model.configure("nagios_context=other").wait_all_idle())),
         ("db-relation-changed", runs_of(model, || say(model, "consumer/0", "db", "a"))),
@@ -185,6 +186,82 @@ fn costs(model: &Model, word: &str) -> [(&'static str, Runs); 4] {
         ("update-status", runs_of(model, check_in_full)),
         ("config-changed", runs_of(model, || model.configure(&option).wait_all_idle())),
     ]
+}
+
+/// A cluster with workers on `db`, in which etcd/2 is off and the others have a restart due.
+fn outage_with_a_restart_due() -> Model {
+    let model = Model::new(PRESENT);
+    model.deploy_etcd_with(3, &["--config", "certificate_authority=internal"]);
+    model.settle(3);
+    model.make_consumer("worker");
+    model.make_leader("etcd/0").wait_all_idle();
+    model.kill_machines(["etcd/2"]);
+    model.configure("heartbeat_interval=150");
+    wait_for_the_survivors(&model);
+    model
+}
+
+const SURVIVORS: [&str; 2] = ["etcd/0", "etcd/1"];
+
+/// A hook on one survivor can cause another on the other, so this waits until neither has run one during the wait.
+fn wait_for_the_survivors(model: &Model) {
+    wait_until("the survivors' last hooks", || {
+        let hooks = runs_of(model, || SURVIVORS.map(|unit| model.wait_for(unit, Blocked, "etcd/2")));
+        hooks.values().all(Vec::is_empty)
+    });
+}
+
+/// How many connections to a client port the unit has opened since the first call. The members use only the peer port.
+fn client_connections(model: &Model, unit: &str) -> usize {
+    let count = "nft list table inet counting 2>/dev/null || nft 'add table inet counting; \
+        add chain inet counting out { type filter hook output priority 0; }; \
+        add rule inet counting out tcp dport 2379 tcp flags syn counter'";
+    let listed = model.shell(unit, count);
+    listed.split_once("packets ").map_or(0, |(_, rest)| rest.split(' ').next().unwrap().parse().unwrap())
+}
+
+#[test]
+fn workers_come_and_go_beside_a_lost_member_without_a_connection_to_etcd() {
+    let model = outage_with_a_restart_due();
+    let pids = || SURVIVORS.map(|unit| model.server_pid(unit));
+    let statuses = || SURVIVORS.map(|unit| model.shown(unit));
+    let connections = || SURVIVORS.map(|unit| client_connections(&model, unit));
+    let (old_pids, old_statuses) = (pids(), statuses());
+    assert_eq!(connections(), [0, 0]);
+
+    let machine = model.status()["applications"]["worker"]["units"]["worker/0"]["machine"].clone();
+    let wait_for_hooks = |name: &str, count: usize| {
+        wait_until(name, || {
+            let all = runs(&model);
+            SURVIVORS
+                .iter()
+                .all(|unit| all[*unit].iter().filter(|(run, _)| run.contains(name)).count() >= count)
+        });
+    };
+    let hooks = runs_of(&model, || {
+        for _ in 0..10 {
+            model.run(&["add-unit", "worker", "--to", machine.as_str().unwrap()]);
+        }
+        wait_for_hooks("db-relation-joined", 11);
+        for worker in &model.units("worker")[1..] {
+            model.run(&["remove-unit", worker, "--no-prompt"]);
+        }
+        wait_for_hooks("db-relation-departed", 10);
+        wait_for_the_survivors(&model);
+    });
+    assert_eq!(connections(), [0, 0], "{hooks:?}");
+    assert!(most(&hooks) <= budget("a hook about a consumer's unit"), "{hooks:?}");
+    assert_eq!((statuses(), pids()), (old_statuses, old_pids.clone()));
+
+    model.start_machines(["etcd/2"]).settle(3);
+    assert!(pids().iter().zip(&old_pids).all(|(new, old)| new != old), "a member has not restarted");
+    assert!(!connections().contains(&0), "the counter does not see a full run");
+
+    // The departing unit's first hook may be about a worker.
+    model.remove_units(&["etcd/1"], 2);
+    assert_eq!(model.member_ids("etcd/0").len(), 2);
+    model.wait_for("worker", Active, "at 2 endpoints");
+    model.assert_no_hook_failed();
 }
 
 /// Every remembered answer is also requested from Juju; a difference fails the hook.
@@ -234,7 +311,7 @@ fn assert_at_rest(model: &Model, word: &str) {
     model.wait_all_idle();
     let older = |log: &str| log.lines().filter(|line| line.contains("is older than Juju's")).count();
     let before = older(&model.log());
-    let checks = runs_of(model, || say(model, "first/0", "db", word));
+    let checks = runs_of(model, || say(model, "easyrsa/0", "client", word));
     let limit = budget("questions of a hook that changes something") + budget("confirmed");
     assert!(most(&checks) > limit, "remembered answers are not being verified: {checks:?}");
     let log = model.log();
@@ -272,6 +349,21 @@ mod long {
             };
             assert!(most(fifty) <= most(one) + more, "{hook}: {one:?}\n{fifty:?}");
         }
+    }
+
+    #[test]
+    fn a_new_application_is_served_beside_a_lost_member() {
+        let model = outage_with_a_restart_due();
+        model.deploy_consumer("late");
+        wait_until("the relation", || model.run(&["show-unit", "late/0"]).contains("client_cert"));
+        let served = || Vec::from_iter(model.told("late/0", "db").into_iter().filter(|bag| !bag.is_empty()));
+        wait_until("the data of both survivors", || served().len() == SURVIVORS.len());
+        assert_eq!(served()[0], served()[1]);
+        model.wait_for("late", Active, "at 3 endpoints");
+        let leader = crate::network::address(&model, "etcd/0");
+        let curl = "curl -fsS --noproxy '*' --cacert ca.crt --cert client.crt --key client.key";
+        model.shell("late/0", &format!("cd {} && {curl} https://{leader}:2379/version", crate::sim::DATA));
+        model.assert_no_hook_failed();
     }
 
     on_kinds!(every_remembered_answer_is_jujus: PRESENT; OLD, NEWEST);

@@ -29,6 +29,12 @@ pub struct Answers {
     told: BTreeMap<String, String>,
 }
 
+impl Answers {
+    pub(super) fn get(&self, tool: &str, args: &[&str]) -> Option<&Value> {
+        self.asked.get(&key(tool, args))
+    }
+}
+
 /// What a hook is about, as far as it shows what may have changed.
 #[derive(Debug, Clone)]
 struct Hook {

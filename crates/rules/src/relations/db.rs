@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::juju::Databag;
 
 use super::Changes;
 use super::databag::ended;
@@ -18,6 +19,9 @@ pub(super) const ENDPOINT: Description = Description {
 
 /// The key with the client URLs, separated by commas.
 pub(super) const CONNECTION_STRING: &str = "connection_string";
+
+/// The key with the client certificate.
+const CLIENT_CERT: &str = "client_cert";
 
 /// A complete set of client data. There is no incomplete one, because consumers misinterpret a partial set.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,9 +48,14 @@ pub fn publish(data: &ClientData) -> Changes {
 
 /// `keys`, and the three keys for credentials that `db` and `proxy` have in common.
 pub(super) fn with_credentials(data: &ClientData, mut keys: Vec<(&str, String)>) -> Changes {
-    let pems = [("client_ca", &data.ca), ("client_cert", &data.certificate), ("client_key", &data.key)];
+    let pems = [("client_ca", &data.ca), (CLIENT_CERT, &data.certificate), ("client_key", &data.key)];
     keys.extend(pems.map(|(key, pem)| (key, ended(pem))));
     keys.into_iter().map(|(key, value)| (key.to_owned(), Some(value))).collect()
+}
+
+/// Whether a unit's databag on `db` or `proxy` has the client data, which is always written as a whole.
+pub fn is_published(bag: &Databag) -> bool {
+    bag.contains_key(CLIENT_CERT)
 }
 
 /// Without duplicates, whatever the order of the members: consumers compare the text and restart if it

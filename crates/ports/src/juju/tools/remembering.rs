@@ -51,6 +51,13 @@ impl Tools {
         }
     }
 
+    /// Whether Juju still reports the addresses for this relation that are among these answers.
+    pub async fn is_network_unchanged(&self, id: &RelationId, earlier: &Answers) -> bool {
+        let args = ["-r", &id.to_string(), id.endpoint()];
+        let Some(earlier) = earlier.get("network-get", &args) else { return false };
+        self.ask_juju("network-get", &args).await.is_ok_and(|now| now == *earlier)
+    }
+
     /// After a panic elsewhere the memory is still complete.
     pub(super) fn remember<T>(&self, what: impl FnOnce(&mut Memory) -> T) -> Option<T> {
         let mut memory = self.memory.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
