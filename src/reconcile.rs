@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use etcd_charm_ports::juju::{Context, Tools};
+use etcd_charm_rules::decide::access::grants;
 use etcd_charm_rules::decide::backups::verdict;
 use etcd_charm_rules::decide::reports::last_status::LastStatus;
 use etcd_charm_rules::decide::reports::status;
@@ -18,11 +19,12 @@ use etcd_charm_rules::decide::{self, Next};
 use etcd_charm_rules::event::Event;
 use etcd_charm_rules::hook_loop::{Directive, HookLoop, Sleep};
 use etcd_charm_rules::reason::Reason;
+use etcd_charm_rules::relations::Endpoint;
 use etcd_charm_rules::step::Step;
 use etcd_charm_rules::world::World;
 
 use crate::act::{self, StepError};
-use crate::observe::{self, Facts};
+use crate::observe;
 use crate::publish::{self, Published};
 
 /// After this time the operator is told which step is taking so long.
@@ -54,8 +56,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     }
     let tools = &hook.tools;
     let (world, reason) = loop {
-        let facts = observe::facts(context, event.clone(), tools).await?;
-        let (world, reason) = settle(&facts, tools).await?;
+        let (world, reason) = settle(context, &event, tools).await?;
         let (world, reason) = explained(world, reason).await;
         let reason = status::alarm_first(&world, reason);
         match publish::publish(world, reason, tools).await? {
@@ -95,13 +96,20 @@ async fn explained(world: World, reason: Reason) -> (World, Reason) {
 }
 
 /// Drives the loop, and returns the last observed world and the status to show.
-async fn settle(facts: &Facts, tools: &Tools) -> Result<(World, Reason)> {
+async fn settle(context: &Context, event: &Event, tools: &Tools) -> Result<(World, Reason)> {
+    let read_juju = || Box::pin(observe::facts(context, event.clone(), tools));
+    let mut facts = read_juju().await?;
     let begun = Instant::now();
     let mut hook = HookLoop::default();
     let mut has_awaited_backups = false;
     loop {
         let attempts = hook.begin_observation(begun.elapsed());
-        let world = observe::world(facts, tools, attempts, decide::needs_old_records).await?;
+        let world = observe::world(&facts, tools, attempts, decide::needs_old_records).await?;
+        // Such a change restarts the members, so it must include the requests whose hooks are still queued.
+        if grants::changes_requested_access(&world) && tools.forget_endpoint(Endpoint::EtcdClient.name()) {
+            facts = read_juju().await?;
+            continue;
+        }
         let next = decide::next(&world);
         // Steps come first: they may finish what the killed run was doing under its lock.
         if !matches!(next, Next::Do(_)) {

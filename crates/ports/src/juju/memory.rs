@@ -82,6 +82,12 @@ impl Question {
             _ => return None,
         })
     }
+
+    /// From the key under which its answer is remembered.
+    fn of_key(key: &str) -> Option<Question> {
+        let mut words = key.split(' ');
+        Question::parse(words.next()?, &words.collect::<Vec<_>>())
+    }
 }
 
 impl Hook {
@@ -253,6 +259,20 @@ impl Memory {
         self.recalled.clear();
     }
 
+    /// See [`Tools::forget_endpoint`](super::Tools::forget_endpoint).
+    pub(super) fn forget_endpoint(&mut self, endpoint: &str) -> bool {
+        let is_of_endpoint = |key: &String| match Question::of_key(key) {
+            Some(Question::Relations(name)) => name == endpoint,
+            Some(Question::ApplicationDatabag(id, _)) => id.endpoint() == endpoint,
+            _ => false,
+        };
+        let has_relied = self.recalled.iter().any(is_of_endpoint);
+        self.earlier.asked.retain(|key, _| !is_of_endpoint(key));
+        self.now.asked.retain(|key, _| !(is_of_endpoint(key) && self.recalled.contains(key)));
+        self.recalled.retain(|key| !is_of_endpoint(key));
+        has_relied
+    }
+
     /// Records a remembered answer that is wrong although no pending hook explains it. An answer that is
     /// merely older than what such a hook will report is only logged.
     pub(super) fn verify(&mut self, tool: &str, args: &[&str], earlier: &Value, now: &Value) {
@@ -325,9 +345,7 @@ impl Memory {
     /// The databag of a unit that is not listed, or not any more, is never remembered: no hook announces its
     /// changes.
     fn is_of_a_member(&self, question: &str) -> bool {
-        let mut words = question.split(' ');
-        let tool = words.next().unwrap_or_default();
-        match Question::parse(tool, &words.collect::<Vec<_>>()) {
+        match Question::of_key(question) {
             Some(Question::Databag(id, unit)) if unit != self.hook.unit => {
                 let members = self.now.asked.get(&key("relation-list", &["-r", &id.to_string()]));
                 let name = Value::String(unit.to_string());

@@ -162,6 +162,23 @@ async fn databags_written_by_a_hook_are_read_again() {
 }
 
 #[tokio::test]
+async fn a_forgotten_endpoint_is_read_again_once() {
+    let (first, second) = (juju(), juju());
+    let tools = first.tools().remembering(Memory::new(&context("start", None), Answers::default(), false));
+    ask_all(&tools).await;
+    assert!(!tools.forget_endpoint("db"), "Juju has just answered");
+    let tools = second.tools().remembering(Memory::new(&context("start", None), tools.answers().0, false));
+    ask_all(&tools).await;
+    assert!(tools.forget_endpoint("db"));
+    ask_all(&tools).await;
+    assert!(!tools.forget_endpoint("db"));
+    let calls = second.calls();
+    assert!(calls.contains(&"relation-ids|--format=json|db".to_owned()), "{calls:?}");
+    assert!(calls.contains(&"relation-get|--format=json|-r|db:2|--app|-|client".to_owned()), "{calls:?}");
+    assert_eq!(calls.len(), 2 * ALWAYS.len() + 2);
+}
+
+#[tokio::test]
 async fn attached_storage_is_always_looked_up() {
     let with = || FakeTools::new().tool("storage-list", "echo '[\"data/0\"]'");
     let first = with();

@@ -35,6 +35,12 @@ impl Tools {
         self.remember(Memory::forget_answers);
     }
 
+    /// From now on the relations of this endpoint and their applications' databags are asked for again. Returns whether
+    /// this hook has relied on a remembered one, which can be true only once.
+    pub fn forget_endpoint(&self, endpoint: &str) -> bool {
+        self.remember(|memory| memory.forget_endpoint(endpoint)).unwrap_or_default()
+    }
+
     /// Whether this unit's databag matches what was remembered, if it came from memory: nothing is written
     /// based on an outdated answer.
     pub async fn confirms(&self, id: &RelationId, own: &UnitName) -> bool {

@@ -55,6 +55,15 @@ pub fn current(w: &World) -> AccessList {
     access
 }
 
+/// Whether this unit, as the leader, is about to change who may connect over `etcd-client`, or to which keys.
+pub fn changes_requested_access(w: &World) -> bool {
+    let requested = |access: &AccessList| {
+        let grants = access.grants.iter().filter(|(_, grant)| grant.holder == Holder::EtcdClient);
+        Vec::from_iter(grants.map(|(key, it)| (key.clone(), it.certificate.clone(), it.prefix.clone())))
+    };
+    requested(&current(w)) != requested(&w.peers.access)
+}
+
 /// Whether a new generation is needed: the access list has none, or its member CA is retired, due, unreadable, or not
 /// valid yet because a clock was wrong when it was created.
 pub(super) fn wants_authorities(w: &World, access: &AccessList) -> bool {

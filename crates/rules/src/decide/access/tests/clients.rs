@@ -224,6 +224,25 @@ fn a_granted_request_stays_when_a_person_is_given_its_keys() {
 }
 
 #[test]
+fn the_leader_notices_that_it_will_change_who_connects_over_etcd_client() {
+    let (mut w, pem) = (by_role(&[]), signed(&server_ca(), "shop", &[]).certificate);
+    let renewed = signed(&server_ca(), "shop", &[]).certificate;
+    let mut changes = |said: &[(&str, &str)], pem: &str| {
+        let access = w.peers.access.clone();
+        ask(&mut w, said, pem);
+        let mut before = w.clone();
+        before.peers.access = access;
+        grants::changes_requested_access(&before)
+    };
+    assert!(!changes(&[], &pem), "there is no request yet");
+    assert!(changes(&[("prefix", "/shop/")], &pem), "a request");
+    assert!(!changes(&[("prefix", "/shop/")], &pem), "the same request");
+    assert!(changes(&[("prefix", "/store/")], &pem), "another prefix");
+    assert!(changes(&[("prefix", "/store/")], &renewed), "another certificate");
+    assert!(changes(&[], &renewed), "a withdrawal");
+}
+
+#[test]
 fn a_consumer_causes_few_restarts_whatever_it_sends() {
     let (mut w, pem) = (by_role(&[]), signed(&server_ca(), "shop", &[]).certificate);
     let (epoch, one) = (w.peers.access.epoch, r#"{"request-id":"a","secret-mtls":"secret:a","resource":"#);
