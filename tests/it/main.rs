@@ -63,6 +63,7 @@ mod pages;
 mod patches;
 mod pausing;
 mod quorum;
+mod rebinding;
 mod reference;
 mod rejections;
 mod replacing;

@@ -34,6 +34,7 @@ pub mod naming;
 pub mod orphans;
 mod owner;
 mod pauses;
+pub(crate) mod peer_move;
 mod planned_stop;
 mod port_trust;
 pub mod quorum;

@@ -1,6 +1,6 @@
 //! Why members that are all up have no quorum: their machines have new addresses, or the network drops some packets.
 
-use etcd_charm_ports::etcd::{PortAnswer, host_of};
+use etcd_charm_ports::etcd::host_of;
 use etcd_charm_ports::juju::UnitName;
 
 use super::advice;
@@ -15,9 +15,7 @@ pub(super) fn have_all_moved(w: &World) -> bool {
     let Some(own_url) = registered.or(w.own_record().peer_url) else { return false };
     let has_moved = |unit: &UnitName| {
         let contact = w.contact(&unit.member_name());
-        contact.is_some_and(|contact| {
-            contact.answers_elsewhere && matches!(contact.peer, PortAnswer::Silent | PortAnswer::Refused)
-        })
+        contact.is_some_and(|contact| contact.answers_elsewhere && contact.is_peer_port_closed())
     };
     let others = advice::units_with_voters(w);
     let own_host = host_of(&own_url);

@@ -6,6 +6,7 @@ pub mod defragmentation;
 pub(crate) mod fallback;
 pub mod maintenance_plan;
 pub mod metrics;
+pub(crate) mod new_peer_address;
 pub(crate) mod new_peer_port;
 pub(crate) mod no_space;
 pub mod ports;

@@ -31,6 +31,15 @@ reasons! {
         flags: ThreatensCluster,
         help: "The warning clears after an hour without an exit. If etcd was killed by SIGKILL, look for the OOM \
             killer in `journalctl -k`, and add memory.";
+    NewAddressClosed { units: String = "etcd/1", port: u16 = "2380" }
+        Active: "cannot reach the new peer address of {units}: before any member restarts, open port {port} between \
+            the units, or bind the cluster endpoint back to its previous space",
+        short: "cannot reach the new peer address of {units}" | "cannot reach a new peer address",
+        next: "open port {port} or bind back",
+        flags: ThreatensCluster,
+        help: "The members still use the connections that they opened before the move. A member that restarts cannot \
+            reconnect, and once the quorum is lost, binding back no longer helps. See [how to move to another \
+            space](../how-to/connection-problems.md#move-to-another-space).";
     DebugLogging
         Active: "debug logging writes stored values to the journal",
         flags: EndsByHook,

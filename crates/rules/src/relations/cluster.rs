@@ -26,7 +26,9 @@ pub struct UnitRecord {
     pub peer_url: Option<String>,
     /// `next-peer-url`: its server listens there too, and moves there once the others have reached it.
     pub next_peer_url: Option<String>,
-    /// `tried-peer-urls`: whether it has reached those of the others, as JSON.
+    /// `peer-move`: its member has changed its peer address since it joined.
+    pub peer_move: Option<PeerMove>,
+    /// `tried-peer-urls`: whether it has reached the others' next or new peer URLs, as JSON.
     pub tried_peer_urls: BTreeMap<String, bool>,
     /// `client-url`.
     pub client_url: Option<String>,
@@ -89,6 +91,16 @@ pub struct UnitRecord {
     pub refused_release: Option<Refusal>,
 }
 
+/// The state of a member that has registered a new peer address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "kebab-case")]
+pub enum PeerMove {
+    /// Its server is bound to the old address until a restart that is due.
+    AwaitsRestart,
+    /// Its server listens on the new address.
+    Listening,
+}
+
 /// The key for the recovery of the quorum, in a unit's and in the application's databag.
 pub const RECOVERY: &str = "recovery";
 /// The key for the target of the action `upgrade`.
@@ -132,6 +144,7 @@ impl UnitRecord {
             refused_release: Refusal::read(bag, Subject::Release),
             peer_url: text("peer-url"),
             next_peer_url: text("next-peer-url"),
+            peer_move: text("peer-move").and_then(|state| state.parse().ok()),
             tried_peer_urls: text("tried-peer-urls")
                 .and_then(|all| serde_json::from_str(&all).ok())
                 .unwrap_or_default(),
@@ -193,6 +206,7 @@ impl UnitRecord {
             (Subject::Release.key(), self.refused_release.as_ref().and_then(Refusal::write)),
             ("peer-url".to_owned(), self.peer_url.clone()),
             ("next-peer-url".to_owned(), self.next_peer_url.clone()),
+            ("peer-move".to_owned(), self.peer_move.map(|state| state.to_string())),
             ("tried-peer-urls".to_owned(), tried.and_then(|all| serde_json::to_string(all).ok())),
             ("client-url".to_owned(), self.client_url.clone()),
             ("member-id".to_owned(), self.member.map(|id| id.to_string())),
@@ -347,6 +361,7 @@ mod tests {
             is_data_lost: true,
             is_paused: true,
             next_peer_url: Some("https://10.0.0.1:2390".into()),
+            peer_move: Some(PeerMove::AwaitsRestart),
             tried_peer_urls: [("https://10.0.0.2:2390".to_owned(), false)].into(),
             damage: Some("the database is invalid".into()),
             upgraded_machine: Some("3/lxd/1".into()),
@@ -360,7 +375,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 32);
+        assert_eq!(written.len(), 33);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

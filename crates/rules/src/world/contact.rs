@@ -77,6 +77,11 @@ impl Contact {
         self.client != PortAnswer::Silent || self.peer != PortAnswer::Silent || self.answers_elsewhere
     }
 
+    /// Whether no connection to its peer port can be opened.
+    pub fn is_peer_port_closed(&self) -> bool {
+        matches!(self.peer, PortAnswer::Silent | PortAnswer::Refused)
+    }
+
     /// Whether both ports have answered this.
     pub fn are_both(&self, answer: PortAnswer) -> bool {
         self.client == answer && self.peer == answer
@@ -137,7 +142,8 @@ pub fn targets(w: &World) -> BTreeMap<String, Target> {
 }
 
 impl World {
-    /// Whether the others' ports have to be tried: there is trouble to explain, or a unit offers a new peer port.
+    /// Whether the others' ports have to be tried: there is trouble to explain, or a member has a new peer port or
+    /// address.
     pub fn needs_contacts(&self) -> bool {
         let awaits_successor = self.event.is_leaving()
             && self.units_without_voter().any(|unit| !self.peers.leaving.contains(unit));
@@ -151,9 +157,11 @@ impl World {
             && self.last_known().iter().any(|member| !self.is_healthy(member.id))
     }
 
-    /// Whether another unit waits for this one to reach its new peer port.
+    /// Whether another unit waits for this one to reach its new peer port, or has a new peer address that this one has
+    /// yet to reach.
     pub fn is_peer_moving(&self) -> bool {
         self.peers.existing().any(|(_, peer)| peer.record.next_peer_url.is_some())
+            || self.unreached_members().next().is_some()
     }
 
     /// What the unit or member with this member name has answered, if it was tried.

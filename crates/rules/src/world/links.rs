@@ -74,7 +74,7 @@ impl World {
         let voters = self.members().unwrap_or_default().iter().filter(|member| !member.learner);
         let closed = voters.filter(|member| self.is_healthy(member.id)).filter_map(|member| {
             let contact = self.contact(&member.name)?;
-            let is_closed = matches!(contact.peer, PortAnswer::Silent | PortAnswer::Refused);
+            let is_closed = contact.is_peer_port_closed() && !self.is_about_to_listen(member);
             // A member that has a new address may need the others to restart before it can register that address.
             let has_moved = contact.client != PortAnswer::Open || contact.answers_elsewhere;
             (is_closed && !has_moved)

@@ -168,6 +168,9 @@ fn absent_members(w: &World) -> Vec<Advice> {
 fn current_warnings(w: &World) -> Vec<Warning> {
     let mut all = warnings::all(w);
     all.retain(|warning| !matches!(warning, Warning::Paused { .. } | Warning::InMaintenance { .. }));
+    if !w.closed_peer_ports().is_empty() {
+        all.retain(|warning| !matches!(warning, Warning::NewAddressClosed { .. }));
+    }
     // A status leaves out trouble that may end soon, because it stays until the next hook.
     if !all.iter().any(|warning| matches!(warning, Warning::Backups { .. })) {
         let trouble = w.host.daemons.backups.as_ref().and_then(|service| service.trouble(w.now_s));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use etcd_charm_ports::etcd::Member;
 
+use crate::decide::server::new_peer_address;
 use crate::decide::wording::voters;
 use crate::reason::{OptionReason, Reason};
 use crate::remedy::{Advice, Remedy, advise, joined};
@@ -43,8 +44,11 @@ fn closed_ports(w: &World) -> Option<Advice> {
     let units =
         joined(BTreeSet::from_iter(closed.iter().map(|closed| unit_or_name(w, closed.member))), " and ");
     let own = &w.unit;
+    let has_moved = new_peer_address::note(w).is_some();
+    let bind_back = if has_moved { ", or bind the cluster endpoint back to its previous space" } else { "" };
     Some(advise!(
-        "{own} cannot open a connection to the peer port of {units}, so it would be unable to reconnect after a restart; {}",
+        "{own} cannot open a connection to the peer port of {units}, so it would be unable to reconnect after a restart; \
+         {}{bind_back}",
         Remedy::OpenPorts(vec![port])
     ))
 }

@@ -19,7 +19,9 @@ use crate::decide::certificates::{ca_rotation, created_pairs, related_authority,
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring, revision};
 use crate::decide::members::{healing, leaving};
-use crate::decide::server::{defragmentation, fallback, new_peer_port, no_space, ports, service};
+use crate::decide::server::{
+    defragmentation, fallback, new_peer_address, new_peer_port, no_space, ports, service,
+};
 use crate::decide::versions::{release, upgrade_window, v2_cleanup};
 use crate::relations::authority::REQUEST;
 use crate::relations::certificates::Pair;
@@ -260,11 +262,15 @@ fn own_record(w: &World) -> UnitRecord {
             ..record
         };
     };
+    let peer_url = ports::peer_url(w);
+    let mut tried_peer_urls = new_peer_port::tried(w);
+    tried_peer_urls.extend(new_peer_address::reached(w).into_iter().map(|url| (url, true)));
     UnitRecord {
         address: w.addresses.client.clone(),
-        peer_url: ports::peer_url(w),
+        peer_move: new_peer_address::own_move(w, peer_url.as_deref()),
+        peer_url,
         next_peer_url: new_peer_port::offered(w),
-        tried_peer_urls: new_peer_port::tried(w),
+        tried_peer_urls,
         client_url: client_url(w),
         member: Some(status.member),
         cluster: Some(status.cluster),

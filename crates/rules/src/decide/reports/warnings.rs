@@ -7,7 +7,7 @@ use crate::decide::backups::notices;
 use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, storage};
 use crate::decide::members::{healing, paused};
-use crate::decide::server::{defragmentation, no_space};
+use crate::decide::server::{defragmentation, new_peer_address, no_space};
 use crate::decide::{access, backups, ca_schedule, certificates};
 use crate::reason::Warning;
 use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
@@ -32,6 +32,7 @@ const CHECKS: &[Check] = &[
     Check::MachineSign { sign: |host, etcd, _| filling(host, etcd).is_some(), warning: near_quota },
     Check::Full(missing_compaction),
     Check::Machine(crashing),
+    Check::Full(new_peer_address::note),
     Check::Full(paused::note),
     Check::Full(in_maintenance),
     // Data or clients are at risk.

@@ -359,6 +359,7 @@ pub fn peer_of(unit: &etcd_charm_ports::juju::UnitName) -> Peer {
             quota: Some(0),
             set_by_hand: None,
             next_peer_url: None,
+            peer_move: None,
             tried_peer_urls: BTreeMap::new(),
             address: Some(address.clone()),
             serves_v2: false,

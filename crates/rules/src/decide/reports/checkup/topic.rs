@@ -43,6 +43,7 @@ impl Topic {
             DebugLogging | LogLevelIgnored | OptionIgnored { .. } | WindowSpent { .. } | NoNftables => {
                 Topic::Options
             }
+            NewAddressClosed { .. } => Topic::Links,
             Crashing { .. } | OtherStarters { .. } | RelationUnread { .. } => Topic::OtherProblems,
             Expiring { .. } | RequestOpen { .. } | CaRenewed { .. } | CaChanges { .. } => Topic::Certificates,
             NamesUnsigned { .. } | NamesDeferred { .. } => Topic::Certificates,

@@ -1,0 +1,182 @@
+//! A member registers a new peer address without asking the others, since its machine may have lost the old one. Its
+//! unit then publishes the move, and every other unit tries the address at the end of each hook until it has reached it.
+
+use etcd_charm_ports::etcd::{PortAnswer, host_of, port_of, read_config};
+
+use crate::reason::Warning;
+use crate::relations::cluster::PeerMove;
+use crate::remedy::joined;
+use crate::world::World;
+use crate::world::naming::unit_or_name;
+use crate::world::peer_move::{MovedMember, is_new_address};
+
+/// What this unit publishes about its own member. The key stays once it is set, so that later units try the address too.
+pub(crate) fn own_move(w: &World, peer_url: Option<&str>) -> Option<PeerMove> {
+    let before = w.own_record();
+    let has_moved = before.peer_move.is_some() || peer_url.is_some_and(|url| is_new_address(&before, url));
+    if !has_moved {
+        return None;
+    }
+    Some(if listens_elsewhere(w) { PeerMove::AwaitsRestart } else { PeerMove::Listening })
+}
+
+/// Whether the running server has yet to read its new configuration, and is bound to another address until then.
+fn listens_elsewhere(w: &World) -> bool {
+    let server = &w.host.server;
+    let Some(change) = &server.change else { return false };
+    if server.restart_due.is_none() || change.started_us != server.lifetime.started_us {
+        return false;
+    }
+    let covers_address =
+        |url: &String| [Some("0.0.0.0"), w.addresses.peer_bind.as_deref()].contains(&Some(host_of(url)));
+    read_config(&change.earlier).is_ok_and(|loaded| !loaded.listen_peer_urls.iter().any(covers_address))
+}
+
+/// The peer URLs of the moved members that this unit has reached, in this hook or an earlier one.
+pub(crate) fn reached(w: &World) -> Vec<String> {
+    let before = w.own_record().tried_peer_urls;
+    let is_reached = |moved: &MovedMember<'_>| {
+        let is_open = w.contact(&moved.member.name).is_some_and(|contact| contact.peer == PortAnswer::Open);
+        is_open || before.get(moved.url) == Some(&true)
+    };
+    w.moved_members().filter(is_reached).map(|moved| moved.url.clone()).collect()
+}
+
+/// The warning about healthy members whose new addresses are closed to this unit.
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    let is_closed = |moved: &MovedMember<'_>| {
+        let Some(contact) = w.contact(&moved.member.name) else { return false };
+        let serves = w.is_healthy(moved.member.id) && contact.client == PortAnswer::Open;
+        serves && contact.is_peer_port_closed() && !w.is_about_to_listen(moved.member)
+    };
+    let closed = Vec::from_iter(w.unreached_members().filter(is_closed));
+    let port = port_of(closed.first()?.url)?;
+    let units = joined(closed.iter().map(|moved| unit_or_name(w, moved.member)), " and ");
+    Some(Warning::NewAddressClosed { units, port })
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_charm_ports::etcd::PortAnswer::{Open, Refused, Silent};
+
+    use super::*;
+    use crate::decide::next;
+    use crate::decide::reports::diagnosis::Diagnosis;
+    use crate::decide::reports::publication::publication;
+    use crate::decide::rig::worlds::{answer_ports, done, settled, three};
+    use crate::state::config_change::{ConfigChange, Outcome};
+    use crate::world::restart_safety::why_not_restart;
+    use crate::world::{Health, Membership, Reading, RestartDue};
+
+    const NEW_URL: &str = "https://10.1.0.2:2380";
+    const HEALTHY: &str = "active Healthy with 3 known peers";
+
+    /// What etcd/0 sees after etcd/1 has registered [`NEW_URL`]. Without a `published` state, that hook has not ended.
+    fn after_move(published: Option<PeerMove>, answer: PortAnswer) -> World {
+        let (mut w, mut members) = (settled(0, &three()), three());
+        members[1].peer_urls = vec![NEW_URL.to_owned()];
+        w.etcd.membership = Membership::Confirmed(members);
+        if published.is_some() {
+            let record = &mut w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record;
+            (record.peer_url, record.peer_move) = (Some(NEW_URL.to_owned()), published);
+        }
+        answer_ports(&mut w, Open, Open);
+        let Reading::Known(contacts) = &mut w.etcd.contacts else { panic!("the ports were tried") };
+        contacts.get_mut("etcd1").unwrap().peer = answer;
+        w
+    }
+
+    /// Applies what this unit writes to its peer databag.
+    fn publish(w: &mut World) {
+        let written = publication(w, "token").unit;
+        let (_, changes) = written.into_iter().find(|(id, _)| id.endpoint() == "cluster").unwrap();
+        w.peers.own.extend(changes.into_iter().filter_map(|(key, value)| Some((key, value?))));
+    }
+
+    #[test]
+    fn a_new_address_is_tried_until_it_is_reached() {
+        assert!(!settled(0, &three()).needs_contacts());
+        let mut w = after_move(Some(PeerMove::Listening), Silent);
+        publish(&mut w);
+        assert!(w.needs_contacts());
+        answer_ports(&mut w, Open, Open);
+        publish(&mut w);
+        assert!(!w.needs_contacts());
+        w.etcd.contacts = Reading::Unknown("not tried".into());
+        assert_eq!(reached(&w), [NEW_URL], "later hooks keep the result");
+    }
+
+    #[test]
+    fn a_closed_new_address_is_reported_while_its_member_is_healthy() {
+        let warning = "cannot reach the new peer address of etcd/1: before any member restarts, open port 2380 \
+            between the units, or bind the cluster endpoint back to its previous space";
+        for published in [None, Some(PeerMove::Listening)] {
+            for answer in [Silent, Refused] {
+                let mut w = after_move(published, answer);
+                assert_eq!(done(next(&w)).to_string(), format!("{HEALTHY} ({warning})"));
+                assert!(why_not_restart(&w).is_some());
+                w.etcd.health.insert(three()[1].id, Health::Unhealthy("unreachable".into()));
+                assert_eq!(note(&w), None);
+            }
+            assert_eq!(done(next(&after_move(published, Open))).to_string(), HEALTHY);
+        }
+    }
+
+    #[test]
+    fn health_names_a_closed_new_address_once_with_both_remedies() {
+        let diagnosis = Diagnosis::of(&after_move(Some(PeerMove::Listening), Silent), None);
+        assert_eq!(diagnosis.warnings, []);
+        assert_eq!(diagnosis.problems.len(), 1);
+        assert!(diagnosis.problems[0].ends_with("or bind the cluster endpoint back to its previous space"));
+    }
+
+    #[test]
+    fn only_a_new_address_that_refuses_before_its_members_restart_is_excused() {
+        let is_excused = |mut w: World| {
+            w.options.as_mut().unwrap().bind_to_all_interfaces = false;
+            note(&w).is_none() && why_not_restart(&w).is_none()
+        };
+        assert!(is_excused(after_move(Some(PeerMove::AwaitsRestart), Refused)));
+        assert!(is_excused(after_move(None, Refused)), "its hook is still running");
+        assert!(!is_excused(after_move(Some(PeerMove::AwaitsRestart), Silent)), "a firewall or a route");
+        assert!(!is_excused(after_move(Some(PeerMove::Listening), Refused)), "it has restarted");
+
+        let mut reached_before = after_move(Some(PeerMove::AwaitsRestart), Open);
+        publish(&mut reached_before);
+        let mut refusing = after_move(Some(PeerMove::AwaitsRestart), Refused);
+        refusing.peers.own = reached_before.peers.own.clone();
+        assert!(!is_excused(refusing), "it was open");
+
+        let mut unmoved = settled(0, &three());
+        answer_ports(&mut unmoved, Open, Refused);
+        assert!(!is_excused(unmoved), "no address is new");
+    }
+
+    #[test]
+    fn a_unit_publishes_its_move_and_whether_its_server_listens_there() {
+        let mut w = settled(0, &three());
+        let old_url = "https://10.0.0.1:2380";
+        assert_eq!(own_move(&w, Some(NEW_URL)), None, "it has just joined");
+        publish(&mut w);
+        assert_eq!(own_move(&w, Some(old_url)), None);
+        assert_eq!(own_move(&w, Some("https://10.0.0.1:2390")), None, "only the port is new");
+
+        w.addresses.peer_bind = Some(host_of(NEW_URL).to_owned());
+        w.host.server.restart_due = Some(RestartDue::default());
+        for (listener, expected) in
+            [("https://0.0.0.0:2380", PeerMove::Listening), (old_url, PeerMove::AwaitsRestart)]
+        {
+            w.host.server.change = Some(ConfigChange {
+                earlier: format!("listen-peer-urls: {listener}\n"),
+                started_us: w.host.server.lifetime.started_us,
+                is_only_cause: true,
+                was_failing: false,
+                outcome: Outcome::Open,
+            });
+            assert_eq!(own_move(&w, Some(NEW_URL)), Some(expected));
+        }
+        w.host.server.lifetime.started_us += 1;
+        w.peers.own.insert("peer-move".into(), PeerMove::AwaitsRestart.to_string());
+        assert_eq!(own_move(&w, Some(old_url)), Some(PeerMove::Listening), "it has restarted");
+    }
+}

@@ -1,0 +1,153 @@
+//! The machines keep running while their network changes: `juju bind`, or a firewall.
+
+use crate::PRESENT;
+use crate::network::address;
+use crate::sim::{Active, Model, wait_until};
+
+const UNITS: [&str; 3] = ["etcd/0", "etcd/1", "etcd/2"];
+const HEALTHY: &str = "active Healthy with 3 known peers";
+
+fn cluster(option: &str) -> Model {
+    let model = Model::new(PRESENT);
+    model.deploy_easyrsa();
+    model.deploy_etcd_with(3, &["--config", option]);
+    model.integrate("etcd", "easyrsa").settle(3);
+    model.etcdctl("etcd/0", "put kept yes");
+    model
+}
+
+/// Rejects new connections to the peer ports at the addresses in this subnet. The existing connections stay open.
+fn reject_new_peer_connections(model: &Model, subnet: &str) {
+    let firewall = format!(
+        "nft 'add table inet firewall; add chain inet firewall in {{ type filter hook input priority 0; }}; \
+         add rule inet firewall in ip daddr {subnet} tcp dport 2380 tcp flags syn reject with tcp reset'"
+    );
+    for unit in UNITS {
+        model.harm(unit, &firewall);
+    }
+}
+
+/// The unit's address in the second space, which is on the same link as the first.
+fn second_address(number: usize) -> String {
+    format!("192.0.2.{}", number + 1)
+}
+
+fn tools(number: usize) -> String {
+    format!("/var/lib/juju/tools/unit-etcd-{number}")
+}
+
+/// Does what `juju bind` does for the endpoints that match this shell pattern: `network-get` reports the second space.
+fn bind(model: &Model, endpoints: &str) {
+    for (number, unit) in UNITS.into_iter().enumerate() {
+        let (new, tools) = (second_address(number), tools(number));
+        let answer = serde_json::json!({
+            "bind-addresses": [{"addresses": [{"value": new, "cidr": "192.0.2.0/24"}]}],
+            "ingress-addresses": [new],
+            "egress-subnets": [format!("{new}/32")],
+        });
+        let script = format!(
+            "#!/bin/sh\nfor last; do :; done\ncase $last in {endpoints}) exec echo '{answer}';; esac\n\
+             exec {tools}/real/network-get \"$@\""
+        );
+        model.shell(
+            unit,
+            &format!(
+                "ip address add {new}/24 dev eth0; cd {tools}; mkdir real; ln -s $(readlink -f network-get) real/network-get
+                 rm network-get; cat >network-get <<'END'\n{script}\nEND\nchmod +x network-get"
+            ),
+        );
+    }
+    announce(model, second_address);
+}
+
+fn bind_back(model: &Model) {
+    for (number, unit) in UNITS.into_iter().enumerate() {
+        model.shell(unit, &format!("cd {}; mv real/network-get network-get", tools(number)));
+    }
+    announce(model, |number| address(model, UNITS[number]));
+}
+
+/// After a new binding, Juju updates the units' addresses in the peer relation, and runs `config-changed`. The simulator
+/// would write the first addresses back after that hook, so the test runs it by hand.
+fn announce(model: &Model, address: impl Fn(usize) -> String) {
+    for (number, unit) in UNITS.into_iter().enumerate() {
+        let new = address(number);
+        model.exec(
+            unit,
+            &format!("relation-set -r $(relation-ids cluster) ingress-address={new} private-address={new}"),
+        );
+    }
+    model.run(&["exec", "--application", "etcd", "--", "hooks/config-changed"]);
+}
+
+fn wait_for_peer_addresses(model: &Model, address: impl Fn(usize) -> String) {
+    wait_until("the registered addresses", || {
+        let members = model.shell("etcd/0", ". /etc/profile.d/etcd.sh; etcdctl member list || true");
+        (0..UNITS.len()).all(|number| members.contains(&format!("https://{}:2380", address(number))))
+    });
+}
+
+fn assert_healthy_without_a_warning(model: &Model) {
+    model.settle(3);
+    assert_eq!(UNITS.map(|unit| model.shown(unit)), [HEALTHY; 3]);
+    assert_eq!(UNITS.map(|unit| model.get(unit, "kept")), ["yes"; 3]);
+    model.assert_no_hook_failed();
+}
+
+#[test]
+fn a_changed_option_stops_no_member_behind_a_firewall_that_rejects_new_peer_connections() {
+    let model = cluster("bind_to_all_interfaces=false");
+    let pids = UNITS.map(|unit| model.server_pid(unit));
+    reject_new_peer_connections(&model, "0.0.0.0/0");
+    model.configure("heartbeat_interval=150");
+    let has_given_up = |unit: &&str| {
+        let status = model.shown(unit);
+        status.starts_with("blocked Cannot restart etcd")
+            || status.starts_with("waiting Waiting to restart etcd")
+    };
+    wait_until("all hooks to give up the restart", || UNITS.iter().all(has_given_up));
+    model.wait_idle("etcd");
+    assert_eq!(UNITS.map(|unit| model.server_pid(unit)), pids);
+}
+
+#[test]
+fn members_that_listen_on_one_address_move_to_another_space_together() {
+    let model = cluster("bind_to_all_interfaces=false");
+    // The first restart waits until all members have registered addresses that they do not listen on.
+    let delay_restarts = r#"real=$(command -v systemctl); touch /run/hold; cat >/usr/local/bin/systemctl <<END
+#!/bin/sh
+while [ "\$1" = restart ] && [ -e /run/hold ]; do sleep 0.1; done
+exec $real "\$@"
+END
+chmod +x /usr/local/bin/systemctl"#;
+    for unit in UNITS {
+        model.shell(unit, delay_restarts);
+    }
+    bind(&model, "*");
+    wait_for_peer_addresses(&model, second_address);
+    for unit in UNITS {
+        model.shell(unit, "rm /run/hold");
+    }
+    assert_healthy_without_a_warning(&model);
+    let log = model.log();
+    for false_alarm in ["cannot reach the new peer address", "Cannot restart etcd"] {
+        assert!(!log.contains(false_alarm), "{false_alarm}");
+    }
+}
+
+#[test]
+fn a_binding_behind_a_firewall_is_reported_and_binding_back_heals_it() {
+    let model = cluster("bind_to_all_interfaces=true");
+    reject_new_peer_connections(&model, "192.0.2.0/24");
+    bind(&model, "cluster");
+    wait_for_peer_addresses(&model, second_address);
+    model.wait_for("etcd", Active, "cannot reach the new peer address of");
+    let status = model.check_all().shown("etcd/0");
+    assert!(status.contains("of etcd/1 and etcd/2: before any member restarts, open port 2380"), "{status}");
+
+    bind_back(&model);
+    wait_for_peer_addresses(&model, |number| address(&model, UNITS[number]));
+    assert_healthy_without_a_warning(&model);
+    model.run_action("etcd/2", &["restart"]);
+    assert_healthy_without_a_warning(&model);
+}
