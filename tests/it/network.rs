@@ -42,7 +42,7 @@ fn drop_packets(model: &Model, unit: &str, filter: &str) {
     model.harm(unit, &rule);
 }
 
-fn links(model: &Model, unit: &str) -> String {
+pub fn links(model: &Model, unit: &str) -> String {
     model.run_action(unit, &["checkup"])["checks"]["links"].as_str().unwrap().to_owned()
 }
 

@@ -1,8 +1,8 @@
-//! The machines keep running while their network changes: `juju bind`, or a firewall.
+//! The machines keep running while their network changes: `juju bind`, a firewall, or another source address.
 
 use crate::PRESENT;
-use crate::network::address;
-use crate::sim::{Active, Model, wait_until};
+use crate::network::{address, links};
+use crate::sim::{Active, Blocked, Model, wait_until};
 
 const UNITS: [&str; 3] = ["etcd/0", "etcd/1", "etcd/2"];
 const HEALTHY: &str = "active Healthy with 3 known peers";
@@ -149,5 +149,33 @@ fn a_binding_behind_a_firewall_is_reported_and_binding_back_heals_it() {
     wait_for_peer_addresses(&model, |number| address(&model, UNITS[number]));
     assert_healthy_without_a_warning(&model);
     model.run_action("etcd/2", &["restart"]);
+    assert_healthy_without_a_warning(&model);
+}
+
+#[test]
+fn another_source_address_is_reported_and_extra_sans_cures_it() {
+    let model = cluster("bind_to_all_interfaces=true");
+    let first = address(&model, "etcd/0");
+    let sources = [0, 1, 2].map(|number| format!("{}.20{number}", first.rsplit_once('.').unwrap().0));
+    for (unit, source) in UNITS.into_iter().zip(&sources) {
+        let subnet = "$(ip -4 route show dev eth0 scope link | cut -d' ' -f1)";
+        model.harm(
+            unit,
+            &format!(
+                "ip address add {source}/32 dev eth0 && ip route replace {subnet} dev eth0 src {source}"
+            ),
+        );
+    }
+    let found = model.run_action("etcd/1", &["health"])["what-was-found"].to_string();
+    for report in [found, links(&model, "etcd/1")] {
+        assert!(report.contains("the peer port of etcd/0 and etcd/2 closes new connections"), "{report}");
+        assert!(report.contains("source addresses to extra_sans"), "{report}");
+    }
+
+    model.harm("etcd/1", "systemctl restart snap.etcd.etcd");
+    model.check("etcd/1").wait_for("etcd/1", Blocked, "source addresses to extra_sans");
+    model.configure(&format!("extra_sans={}", sources.join(",")));
+    wait_until("all links", || links(&model, "etcd/1") == "ok");
+    model.check_all();
     assert_healthy_without_a_warning(&model);
 }

@@ -22,6 +22,10 @@ pub enum Remedy {
     OpenPorts(Vec<u16>),
     #[display("check the units' certificates and clocks")]
     CheckCertificates,
+    #[display(
+        "the likely cause is a source address that the certificates lack: add the machines' source addresses to extra_sans"
+    )]
+    AddSourceAddresses,
     #[display("check the disk and the network of {_0}")]
     CheckSpeed(String),
     #[display("check the network and the firewalls between them")]

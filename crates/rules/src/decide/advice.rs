@@ -329,6 +329,7 @@ fn what_to_check(w: &World, name: &str, unit: &str) -> Advice {
     let Some(contact) = w.contact(name) else { return see_status };
     match contact.fault() {
         None => see_status,
+        Some(ConnectionFault::Tls) if contact.hangs_up_on_peers() => Remedy::AddSourceAddresses.into(),
         Some(ConnectionFault::Tls) => advise!("if this lasts, {}", Remedy::CheckCertificates),
         Some(ConnectionFault::Refused) => {
             advise!("{}, and if its etcd runs, {}", see_status, Remedy::CheckFirewall(unit.to_owned()))
@@ -356,14 +357,11 @@ pub(super) fn closed_peer_port(w: &World) -> Option<Reason> {
             return None;
         }
         let remedy = what_to_check(w, &member.name, &unit_of(w, member));
-        Some(
-            HealthReason::PeerPortClosed {
-                who: name_and_address(w, member),
-                ports: contact.to_string(),
-                remedy,
-            }
-            .into(),
-        )
+        let (who, ports) = (name_and_address(w, member), contact.to_string());
+        if contact.hangs_up_on_peers() {
+            return Some(HealthReason::PeerPortHangsUp { who, ports, remedy }.into());
+        }
+        Some(HealthReason::PeerPortClosed { who, ports, remedy }.into())
     })
 }
 

@@ -39,6 +39,16 @@ reasons! {
         help: "The named member is running, but this unit's member cannot communicate with it, so one of the two \
             cannot join the cluster or keep up with it. Open `management_port` between all units, in both \
             directions. If a certificate is rejected, check the machines' clocks and the other unit's status.";
+    PeerPortHangsUp {
+        who: String = "etcd/0 (10.0.0.1)", ports: String = "port 2379: open, port 2380: closes the connection",
+        remedy: Advice
+    }
+        Blocked: "Cannot reach the peer port of {who}: {ports}; {remedy}",
+        short: "Cannot reach the peer port of {who}" | "Cannot reach the peer port of another member",
+        next: "add the source addresses to extra_sans",
+        help: "etcd closes a peer's connection if the peer's certificate lacks the address from which it connects. \
+            [Add the machines' source addresses](../how-to/connection-problems.md#members-connect-from-another-address). \
+            A revoked certificate has the same effect.";
     SickWithoutUnit {
         known: KnownPeers = "3 known peers", sick: String = "etcd/2 (10.0.0.3) unreachable",
         name: String = "etcd2", id: MemberId

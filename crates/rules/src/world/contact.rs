@@ -82,6 +82,12 @@ impl Contact {
         matches!(self.peer, PortAnswer::Silent | PortAnswer::Refused)
     }
 
+    /// Whether its server runs, and closes this unit's connections to its peer port. etcd does that if a member's
+    /// certificate lacks the address from which it connects. A server that is stopping closes its client port too.
+    pub fn hangs_up_on_peers(&self) -> bool {
+        self.peer == PortAnswer::HangsUp && matches!(self.client, PortAnswer::Open | PortAnswer::Mute)
+    }
+
     /// Whether both ports have answered this.
     pub fn are_both(&self, answer: PortAnswer) -> bool {
         self.client == answer && self.peer == answer

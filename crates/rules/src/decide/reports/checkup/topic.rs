@@ -74,7 +74,7 @@ impl Topic {
                 Topic::Alarms
             }
             Reason::Health(AlarmsUnknown { .. }) => Topic::Alarms,
-            Reason::Health(PeerPortClosed { .. }) => Topic::Links,
+            Reason::Health(PeerPortClosed { .. } | PeerPortHangsUp { .. }) => Topic::Links,
             Reason::Certificate(_) | Reason::CaChange { .. } => Topic::Certificates,
             Reason::Health(Restarting { .. }) | Reason::Pause(_) => Topic::Voters,
             _ if reason.is_unhealthy() => Topic::Voters,

@@ -135,6 +135,8 @@ impl Model {
             Remedy::CheckLink => self.servers.repair_link(),
             Remedy::CheckSpeed(unit) => self.named(unit).is_some_and(|unit| self.servers.slow.remove(&unit)),
             Remedy::CheckCertificates => self.lift(Barrier::Certificates),
+            // The model's machines have only one address.
+            Remedy::AddSourceAddresses => false,
             Remedy::Resume(unit) => self.run(unit.number(), Deed::Pausing(Pausing::Resume)),
             Remedy::CompleteUpgrade { machine } => self.complete_upgrade(machine.parse().expect("a number")),
             Remedy::CorrectOption => self.correct_option(),
