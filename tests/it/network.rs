@@ -11,6 +11,7 @@ pub fn a_rejected_client_is_named_but_a_probe_is_not(model: &Model) {
         try() { curl -s --noproxy '*' --cacert "$ETCDCTL_CACERT" --interface "$@"; true; }
         try 127.0.0.66 http://127.0.0.1:2379/health
         try 127.0.0.66 https://127.0.0.1:2379/health
+        try 127.0.0.88 --tls-max 1.2 --ciphers PSK:DHE-RSA-AES128-SHA https://127.0.0.1:2379/health
         try 127.0.0.77 --cert c --key k https://127.0.0.1:2379/health"#;
     let status = model.shown("etcd/0");
     model.shell("etcd/0", connect);
@@ -20,6 +21,7 @@ pub fn a_rejected_client_is_named_but_a_probe_is_not(model: &Model) {
         clients().to_string().contains("127.0.0.77: its certificate is from an unknown authority")
     });
     let clients = clients();
+    assert!(clients.to_string().contains("127.0.0.88: it supports none of the server's"), "{clients}");
     assert!(!clients.to_string().contains("127.0.0.66"), "{clients}");
     assert!(clients["leases"].as_str().unwrap().parse::<u32>().unwrap() >= 1, "{clients}");
     assert!(

@@ -87,9 +87,13 @@ fn rejections(clients: &[RejectedClient]) -> Section {
     } else {
         String::new()
     };
+    let remedy = if first.lacks_protocol() {
+        "upgrade it, or change tls_min_version or tls_cipher_suites"
+    } else {
+        "give it current credentials and restart it"
+    };
     let warning = format!(
-        "the client at {} could not connect, because {}{others}; if it should have access, give it current \
-         credentials and restart it",
+        "the client at {} could not connect, because {}{others}; if it should have access, {remedy}",
         first.address, first.cause
     );
     Section::of(grouped("clients", [("rejected", lines.join("\n"))]))

@@ -10,9 +10,12 @@ use time::format_description::well_known::Rfc3339;
 
 /// The messages of etcd 3.4, and of later versions.
 const REJECTED: [&str; 2] = ["rejected connection", "rejected connection on client endpoint"];
-/// Parts of Go's errors, each with its cause; the first match counts. Connections that end before any certificate is
-/// judged are left out, because port scans and health probes look the same.
-const CAUSES: [(&str, &str); 9] = [
+/// Parts of Go's errors, each with its cause; the first match counts. Connections that offer no TLS or no certificate
+/// are left out, because port scans and health probes look the same.
+const CAUSES: [(&str, &str); 12] = [
+    ("tls: client offered only unsupported versions", NO_COMMON_VERSION),
+    ("remote error: tls: protocol version not supported", NO_COMMON_VERSION),
+    ("tls: no cipher suite supported by both client and server", NO_COMMON_CIPHER),
     ("remote error: tls: bad certificate", DISTRUSTS_SERVER),
     ("remote error: tls: unknown certificate", DISTRUSTS_SERVER),
     ("remote error: tls: expired certificate", DISTRUSTS_SERVER),
@@ -25,6 +28,8 @@ const CAUSES: [(&str, &str); 9] = [
     ("transport: certificate serial ", "its certificate is revoked"),
 ];
 const DISTRUSTS_SERVER: &str = "it does not accept the server's certificate";
+const NO_COMMON_VERSION: &str = "it supports none of the server's TLS versions";
+const NO_COMMON_CIPHER: &str = "it supports none of the server's cipher suites";
 /// Maximum length of a quoted error, in characters.
 const ERROR_CHARS_MAX: usize = 160;
 
@@ -59,6 +64,13 @@ pub struct RejectedClient {
     pub count: usize,
     /// When the last one failed (Unix time, in seconds).
     pub last_s: u64,
+}
+
+impl RejectedClient {
+    /// Whether the handshake failed over the TLS version or the cipher suite, so that other credentials would not help.
+    pub fn lacks_protocol(&self) -> bool {
+        [NO_COMMON_VERSION, NO_COMMON_CIPHER].contains(&self.cause)
+    }
 }
 
 fn errors_since(journal: &str, since_s: u64) -> impl DoubleEndedIterator<Item = Entry> {
@@ -132,5 +144,18 @@ mod tests {
     fn an_openssl_client_that_distrusts_the_server_is_reported() {
         let journal = line("12:00:01Z", "10.0.0.7:2", "local error: tls: bad record MAC");
         assert_eq!(rejected_clients(&journal, NOON_S)[0].cause, DISTRUSTS_SERVER);
+    }
+
+    #[test]
+    fn a_client_without_a_common_tls_version_or_cipher_suite_is_reported() {
+        let reported = |error| rejected_clients(&line("12:00:01Z", "10.0.0.7:2", error), NOON_S).remove(0);
+        for (error, cause) in [
+            ("tls: client offered only unsupported versions: [303 302 301]", NO_COMMON_VERSION),
+            ("tls: no cipher suite supported by both client and server", NO_COMMON_CIPHER),
+        ] {
+            assert_eq!(reported(error).cause, cause);
+            assert!(reported(error).lacks_protocol(), "{error}");
+        }
+        assert!(!reported(UNKNOWN).lacks_protocol());
     }
 }
