@@ -9,11 +9,19 @@ pub const OLDEST_MANAGED: Minor = Minor { major: 3, minor: 4 };
 /// The first minor version without the v2 store. It reads its members from the database instead, and is the
 /// first that can be downgraded.
 pub const WITHOUT_V2: Minor = Minor { major: 3, minor: 6 };
-/// The first version before it that keeps its members correctly in both places. Source: etcd's upgrade guide
-/// to 3.6.
-pub const KEEPS_MEMBERS: Version = Version { major: 3, minor: 5, patch: 26 };
+/// The oldest patches from which etcd supports the upgrade to the next minor version. Source: etcd's upgrade guides.
+const UPGRADES_FROM: [Version; 2] = [
+    // Earlier patches do not keep their members correctly in both the v2 store and the database.
+    Version { major: 3, minor: 5, patch: 26 },
+    Version { major: 3, minor: 6, patch: 11 },
+];
 
 impl Minor {
+    /// The oldest version that may be upgraded to this one, unless every patch of the previous minor version may.
+    pub fn oldest_to_upgrade_from(self) -> Option<Version> {
+        UPGRADES_FROM.into_iter().find(|version| version.minor_version().next() == self)
+    }
+
     /// Whether members have to clear their logs of the v2 store for this version. After 3.7 nothing is left.
     pub fn needs_v2_cleanup(self) -> bool {
         self == WITHOUT_V2 || self == WITHOUT_V2.next()

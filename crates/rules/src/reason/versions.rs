@@ -157,6 +157,15 @@ reasons! {
         short: "etcd {version} can lose members in this upgrade",
         next: "upgrade to {safe} or later first",
         help: "Before 3.5.26, etcd can omit members from the membership data that 3.6 relies on.";
+    UnsupportedUpgrade {
+        who: String = "etcd/0", version: String = "3.6.4", minor: Minor = "3.7", safe: Version = "3.6.11"
+    }
+        Blocked: "{who} runs {version}, from which etcd does not support an upgrade to {minor}: upgrade all \
+            units to {safe} or later first",
+        short: "etcd does not support this upgrade from {version}" | "unsupported from {version}",
+        next: "upgrade to {safe} or later first",
+        help: "Set the previous minor version again, and [install its latest \
+            patch](../how-to/upgrade-etcd.md#install-patches).";
     PreparedForDowngrade { older: Minor = "3.5" }
         Blocked: "the members are prepared for {older}: to upgrade them instead, run the downgrade action \
             with cancel=true on the leader",

@@ -2,7 +2,7 @@
 //! ahead of any member, or on data that it cannot start on. A first member or learner that is two ahead would
 //! stop all running ones.
 
-use etcd_charm_ports::etcd::{Channel, KEEPS_MEMBERS, Minor, OldRecords, Track, Version, WITHOUT_V2};
+use etcd_charm_ports::etcd::{Channel, Minor, OldRecords, Track, Version, WITHOUT_V2};
 use etcd_charm_ports::juju::UnitName;
 
 use super::goal;
@@ -57,10 +57,20 @@ pub(crate) fn why_never(w: &World, minor: Minor) -> Option<Obstacle> {
     if let Some(why) = why_not_on_this_data(w, minor) {
         return Some(why);
     }
+    why_patch_is_too_old(w, installed, minor)
+}
+
+fn why_patch_is_too_old(w: &World, installed: Version, minor: Minor) -> Option<Obstacle> {
+    let safe = minor.oldest_to_upgrade_from()?;
     let own = (w.unit.to_string(), Some(installed));
-    let older = |(who, version): Other| Some((who, version.filter(|version| *version < KEEPS_MEMBERS)?));
+    let older = |(who, version): Other| Some((who, version.filter(|version| *version < safe)?.to_string()));
     let (who, version) = std::iter::once(own).chain(others(w)).find_map(older)?;
-    Some(Obstacle::MayLoseMembers { who, version: version.to_string(), minor, safe: KEEPS_MEMBERS })
+    if minor == WITHOUT_V2 {
+        return Some(Obstacle::MayLoseMembers { who, version, minor, safe });
+    }
+    // No harm is known, so an upgrade that has begun is better finished than left with mixed versions.
+    let has_begun = !versions::is_first_on(w, minor);
+    (!has_begun).then_some(Obstacle::UnsupportedUpgrade { who, version, minor, safe })
 }
 
 /// What the old store has left and the charm cannot clear by itself.
@@ -257,6 +267,18 @@ mod tests {
         assert_eq!(why(&mixed("3.5.26", "3.5.25"), "3.6"), format!("X: etcd/1 runs 3.5.25, {keeps}"));
         assert_eq!(why(&mixed("3.5.26", "3.6.1"), "3.6"), "");
         assert_eq!(why(&mixed("3.4.23", "3.4.23"), "3.5"), "");
+    }
+
+    #[test]
+    fn an_upgrade_to_3_7_begins_only_from_a_patch_that_etcd_supports() {
+        let unsupported =
+            "from which etcd does not support an upgrade to 3.7: upgrade all units to 3.6.11 or later first";
+        assert_eq!(why(&mixed("3.6.10", "3.6.16"), "3.7"), format!("X: etcd/0 runs 3.6.10, {unsupported}"));
+        assert_eq!(why(&mixed("3.6.11", "3.6.4"), "3.7"), format!("X: etcd/1 runs 3.6.4, {unsupported}"));
+        assert_eq!(why(&mixed("3.6.11", "3.6.11"), "3.7"), "");
+        let mut begun = mixed("3.6.4", "3.6.4");
+        run(&mut begun, "etcd/2", Some("3.7.3"));
+        assert_eq!(why(&begun, "3.7"), "");
     }
 
     #[test]
