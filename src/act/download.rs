@@ -42,6 +42,8 @@ const HTTP_ERROR: &str = "returned error: ";
 /// Replaces a message of curl's that may contain a part of a password.
 const WITHHELD: &str =
     "in a password, write / as %2F, ? as %3F and # as %23; elsewhere in the URL, write @ as %40";
+/// curl's exit code for a server certificate that it cannot verify.
+const UNTRUSTED: i32 = 60;
 /// Where a release is prepared.
 const INCOMING: &str = ".incoming";
 
@@ -127,8 +129,9 @@ async fn fetch(url: &str, wanted: &WantedRelease, proxies: &Proxies, into: &Path
     let Err(error) = download(url, proxies, into).await else { return Ok(()) };
     // The source hides a password in its URL.
     let attempt = format!("cannot download {}", ReleaseSource::Url(url.to_owned()));
-    let Some(CurlError(message)) = error.downcast_ref() else { return Err(error.context(attempt)) };
+    let Some(CurlError { code, message }) = error.downcast_ref() else { return Err(error.context(attempt)) };
     let fault = match wanted {
+        _ if *code == Some(UNTRUSTED) => DownloadFault::Untrusted,
         WantedRelease::Tarball { .. } => DownloadFault::Url,
         WantedRelease::Upstream { version, .. } if message.contains(NOT_FOUND) => {
             DownloadFault::UnknownVersion(version.clone())
@@ -180,10 +183,13 @@ fn copy(path: &Path, into: &Path) -> Result<()> {
     Ok(())
 }
 
-/// curl's message about a failed transfer.
+/// curl's exit code and message after a failed transfer.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct CurlError(String);
+#[error("{message}")]
+struct CurlError {
+    code: Option<i32>,
+    message: String,
+}
 
 /// Downloads a file of limited size.
 ///
@@ -199,7 +205,9 @@ pub async fn download(url: &str, proxies: &Proxies, into: &Path) -> Result<()> {
                 Err(ProcessError::Start { source, .. }) => bail!(source),
                 output => output?,
             };
-            ensure!(output.code == Some(0), CurlError(output.stderr.trim().to_owned()));
+            // After an untrusted certificate, curl adds a paragraph of general advice.
+            let message = output.stderr.split("More details here").next().unwrap_or_default().trim().to_owned();
+            ensure!(output.code == Some(0), CurlError { code: output.code, message });
         },
         () = too_large(into) => bail!("it is larger than {} MiB", ARCHIVE_BYTES_MAX >> 20),
     }

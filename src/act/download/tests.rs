@@ -214,19 +214,45 @@ async fn the_models_proxies_are_used() {
     assert_eq!(asked.join().unwrap(), "CONNECT etcd.invalid:443 HTTP/1.1");
 }
 
-#[tokio::test]
-#[ignore = "needs curl"]
-async fn a_download_over_tls_is_not_redirected_to_plain_http() {
+/// The settings of a server on the loopback address, and its self-signed certificate.
+fn self_signed() -> (ServerConfig, String) {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let home = tempfile::tempdir().unwrap();
-    let trusted = home.path().join("ca.crt");
-    std::fs::write(&trusted, own.cert.pem()).unwrap();
+    let pem = own.cert.pem();
     let tls = ServerConfig::builder_with_provider(Arc::new(etcd_charm_ports::tls::provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
         .with_single_cert(vec![own.cert.into()], own.signing_key.into())
         .unwrap();
+    (tls, pem)
+}
+
+#[tokio::test]
+#[ignore = "needs curl"]
+async fn an_untrusted_certificate_points_to_the_ca_of_a_proxy() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("https://{}/e.tgz", listener.local_addr().unwrap());
+    let serving = std::thread::spawn(move || {
+        let mut session = ServerConnection::new(Arc::new(self_signed().0)).unwrap();
+        // The handshake's outcome is seen on curl's side.
+        drop(session.complete_io(&mut listener.accept().unwrap().0));
+    });
+    let home = tempfile::tempdir().unwrap();
+    let wanted = WantedRelease::Upstream { version: "3.6.16".parse().unwrap(), sum: None };
+    let direct = Proxies { no: Some("*".to_owned()), ..Proxies::default() };
+    let error = fetch(&url, &wanted, &direct, &home.path().join("e.tgz")).await.unwrap_err();
+    assert_eq!(error.downcast_ref(), Some(&DownloadFault::Untrusted), "{error:#}");
+    assert_eq!(format!("{error:#}").lines().count(), 1, "{error:#}");
+    serving.join().unwrap();
+}
+
+#[tokio::test]
+#[ignore = "needs curl"]
+async fn a_download_over_tls_is_not_redirected_to_plain_http() {
+    let (tls, pem) = self_signed();
+    let home = tempfile::tempdir().unwrap();
+    let trusted = home.path().join("ca.crt");
+    std::fs::write(&trusted, pem).unwrap();
     let elsewhere = "HTTP/1.1 302 Found\r\nLocation: http://127.0.0.1:1/e.tgz\r\nContent-Length: 0\r\n\r\n";
     let (address, asked) = answer_once(elsewhere, Some(tls));
     let direct = Proxies { no: Some("*".to_owned()), ..Proxies::default() };

@@ -19,6 +19,12 @@ pub enum DownloadFault {
     /// The operator's own URL does not deliver the tarball.
     #[error("check the URL and the model's proxy settings")]
     Url,
+    /// The machine does not trust the certificate that the server, or a proxy in its place, has presented.
+    #[error(
+        "if a proxy inspects TLS or the server has a private CA, add that CA to the machine's trusted certificates with \
+         update-ca-certificates"
+    )]
+    Untrusted,
     /// The tarball does not match `source-sum`. The message has both checksums and the remedy.
     #[error("{0}")]
     WrongSum(String),
@@ -36,6 +42,8 @@ impl DownloadFault {
             Self::WrongSum(_) => {
                 Short::new("the tarball does not match source-sum").then("correct one of them")
             }
+            Self::Untrusted => Short::new("the download's certificate is not trusted")
+                .then("install the proxy's or server's CA"),
             Self::Url => Short::new("cannot download the tarball").then("check its URL and the proxy"),
         }
     }

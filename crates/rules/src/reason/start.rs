@@ -13,7 +13,8 @@ reasons! {
     NotInstalled { error: String, hint: &'static str = "if the store needs a proxy, set snap_proxy; " }
         Blocked: "Cannot install etcd: {error}; {hint}the next hook will retry",
         short: "Cannot install etcd: {error}" | "Cannot install etcd from its snap or release",
-        help: "";
+        help: "If the error names an unknown certificate authority, a proxy may inspect TLS. Add its CA to the \
+            machine's trusted certificates, and restart snapd.";
     NotDownloaded {
         opening: &'static str = "Cannot install etcd", error: String = "cannot download …", summary: Short
     }
@@ -22,7 +23,8 @@ reasons! {
         help: "The release in `bin-source` cannot be downloaded. If etcd is already installed, it keeps running, and \
             the status begins with `bin-source`. Correct the version or the URL, or set the model's \
             `juju-https-proxy`. For a version, the proxy must admit both `github.com` and \
-            `release-assets.githubusercontent.com`.";
+            `release-assets.githubusercontent.com`. If the proxy inspects TLS, copy its CA to \
+            `/usr/local/share/ca-certificates/proxy.crt` on each machine, and run `update-ca-certificates`.";
     Stopped { unit: UnitName = "etcd/0" }
         Blocked: "etcd is not running on this unit; to start it: juju run {unit} restart",
         short: "etcd is not running on this unit",
