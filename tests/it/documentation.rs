@@ -89,6 +89,10 @@ const NOT_RUN: &[(&str, &str)] = &[
         "juju config azure-storage-integrator storage-account=NAME container=NAME credentials=secret:ID",
     ),
     ("docs/how-to/back-up.md", "juju integrate etcd azure-storage-integrator"),
+    ("docs/how-to/connection-problems.md", "juju exec --unit etcd/0 -- ip route get ADDRESS_OF_ETCD_1"),
+    ("docs/how-to/connection-problems.md", "juju config etcd extra_sans=10.0.0.200,10.0.0.201,10.0.0.202"),
+    ("docs/how-to/connection-problems.md", "juju bind etcd cluster=SPACE"),
+    ("docs/how-to/connection-problems.md", "juju bind etcd db=SPACE"),
     (
         "docs/how-to/kubernetes.md",
         "juju exec --application k8s -- snap stop k8s.kube-controller-manager k8s.kube-scheduler",
