@@ -53,14 +53,15 @@ pub(super) async fn contacts(world: &World, shown: &Shown) -> BTreeMap<String, C
 }
 
 async fn contact(target: Target, shown: &Shown) -> Contact {
-    let (client, peer, next_peer, elsewhere) = tokio::join!(
+    let (client, peer, next_peer, previous_peer, elsewhere) = tokio::join!(
         probe(&target.client, shown.client.as_ref(), PATIENCE),
         probe(&target.peer, shown.peer.as_ref(), PATIENCE),
         async { Some(probe(target.next_peer.as_ref()?, shown.peer.as_ref(), PATIENCE).await) },
+        async { Some(probe(target.previous_peer.as_ref()?, None, PATIENCE).await) },
         join_all(target.elsewhere.iter().map(|url| probe(url, None, PATIENCE))),
     );
     let answers_elsewhere = elsewhere.iter().any(|answer| *answer != PortAnswer::Silent);
-    Contact { target, client, peer, next_peer, answers_elsewhere }
+    Contact { target, client, peer, next_peer, previous_peer, answers_elsewhere }
 }
 
 fn member_credentials(host: &Host) -> Option<Credentials> {
@@ -87,8 +88,13 @@ mod tests {
     #[tokio::test]
     async fn a_machine_is_there_whatever_its_server_does() {
         let is_there = async |target: &Target| contact(target.clone(), &Shown::default()).await.is_there();
-        let mut target =
-            Target { client: String::new(), peer: String::new(), next_peer: None, elsewhere: [].into() };
+        let mut target = Target {
+            client: String::new(),
+            peer: String::new(),
+            next_peer: None,
+            previous_peer: None,
+            elsewhere: [].into(),
+        };
         assert!(!is_there(&target).await);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         target.client = format!("https://{}", listener.local_addr().unwrap());

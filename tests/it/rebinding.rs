@@ -135,6 +135,19 @@ chmod +x /usr/local/bin/systemctl"#;
     }
 }
 
+/// The first member restarts before it registers its address, so nothing can warn it.
+#[test]
+fn only_one_member_that_listens_on_one_address_moves_behind_a_firewall() {
+    let model = cluster("bind_to_all_interfaces=false");
+    let pids = UNITS.map(|unit| model.server_pid(unit));
+    reject_new_peer_connections(&model, "192.0.2.0/24");
+    bind(&model, "cluster");
+    let restarted =
+        Vec::from_iter(UNITS.iter().zip(&pids).filter(|(unit, pid)| model.server_pid(unit) != **pid));
+    assert_eq!(restarted.len(), 1, "{restarted:?}");
+    assert_eq!(UNITS.map(|unit| model.get(unit, "kept")), ["yes"; 3]);
+}
+
 #[test]
 fn a_binding_behind_a_firewall_is_reported_and_binding_back_heals_it() {
     let model = cluster("bind_to_all_interfaces=true");

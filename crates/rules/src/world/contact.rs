@@ -7,6 +7,7 @@ use std::fmt;
 use etcd_charm_ports::etcd::{PortAnswer, host_of, port_of, url};
 
 use super::World;
+use super::peer_move::is_new_address;
 use crate::step::StepKind;
 
 /// Where to try a unit or a member.
@@ -18,6 +19,8 @@ pub struct Target {
     pub peer: String,
     /// The peer URL to which it wants to move.
     pub next_peer: Option<String>,
+    /// The peer URL that its unit still publishes, if the member has registered another address since.
+    pub previous_peer: Option<String>,
     /// URLs at the further addresses of its unit, which may have moved.
     pub elsewhere: BTreeSet<String>,
 }
@@ -33,6 +36,8 @@ pub struct Contact {
     pub peer: PortAnswer,
     /// At the peer port to which it wants to move.
     pub next_peer: Option<PortAnswer>,
+    /// At the peer address that it has just left.
+    pub previous_peer: Option<PortAnswer>,
     /// Whether a further address has answered.
     pub answers_elsewhere: bool,
 }
@@ -121,6 +126,7 @@ pub fn targets(w: &World) -> BTreeMap<String, Target> {
                 client: client.clone(),
                 peer: peer.clone(),
                 next_peer: None,
+                previous_peer: None,
                 elsewhere: BTreeSet::new(),
             };
             all.insert(member.name.clone(), target);
@@ -136,9 +142,13 @@ pub fn targets(w: &World) -> BTreeMap<String, Target> {
             client: record.client_url.clone().unwrap_or_else(|| url(host, client_port)),
             peer: record.peer_url.clone().unwrap_or_else(|| url(host, peer_port)),
             next_peer: None,
+            previous_peer: None,
             elsewhere: BTreeSet::new(),
         });
         target.next_peer.clone_from(&record.next_peer_url);
+        if is_new_address(record, &target.peer) {
+            target.previous_peer.clone_from(&record.peer_url);
+        }
         let tried = [host_of(&target.client), host_of(&target.peer)];
         let further = hosts.iter().filter(|host| !tried.contains(host));
         target.elsewhere = further.flat_map(|host| [url(host, client_port), url(host, peer_port)]).collect();

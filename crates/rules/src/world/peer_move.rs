@@ -36,10 +36,14 @@ impl World {
 
     /// Whether this member's new address refuses connections only because its server has yet to restart.
     pub(crate) fn is_about_to_listen(&self, member: &Member) -> bool {
-        let refuses = self.contact(&member.name).is_some_and(|contact| contact.peer == PortAnswer::Refused);
+        let Some(contact) = self.contact(&member.name) else { return false };
+        // A server that refuses at its previous address too has already restarted, although its hook has not ended.
+        if contact.peer != PortAnswer::Refused || contact.previous_peer == Some(PortAnswer::Refused) {
+            return false;
+        }
         let awaits_restart =
             |moved: MovedMember<'_>| moved.member.id == member.id && moved.state == PeerMove::AwaitsRestart;
-        refuses && self.unreached_members().any(awaits_restart)
+        self.unreached_members().any(awaits_restart)
     }
 
     fn move_of(&self, record: &UnitRecord, registered_url: &str) -> Option<PeerMove> {

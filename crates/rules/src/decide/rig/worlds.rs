@@ -500,6 +500,13 @@ pub fn consumer(relation: &str) -> Related {
 
 /// The ports of all other units and members answer like this.
 pub fn answer_ports(w: &mut World, client: PortAnswer, peer: PortAnswer) {
-    let contact = |target| Contact { target, client, peer, next_peer: None, answers_elsewhere: false };
+    let contact = |target| Contact {
+        target,
+        client,
+        peer,
+        next_peer: None,
+        previous_peer: None,
+        answers_elsewhere: false,
+    };
     w.etcd.contacts = Reading::Known(targets(w).into_iter().map(|(name, it)| (name, contact(it))).collect());
 }

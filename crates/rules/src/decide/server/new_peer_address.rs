@@ -141,6 +141,13 @@ mod tests {
         assert!(!is_excused(after_move(Some(PeerMove::AwaitsRestart), Silent)), "a firewall or a route");
         assert!(!is_excused(after_move(Some(PeerMove::Listening), Refused)), "it has restarted");
 
+        let mut restarted = after_move(None, Refused);
+        let Reading::Known(contacts) = &mut restarted.etcd.contacts else { panic!("the ports were tried") };
+        let contact = contacts.get_mut("etcd1").unwrap();
+        assert_eq!(contact.target.previous_peer.as_deref(), Some("https://10.0.0.2:2380"));
+        contact.previous_peer = Some(Refused);
+        assert!(!is_excused(restarted), "it has restarted in a hook that is still running");
+
         let mut reached_before = after_move(Some(PeerMove::AwaitsRestart), Open);
         publish(&mut reached_before);
         let mut refusing = after_move(Some(PeerMove::AwaitsRestart), Refused);
