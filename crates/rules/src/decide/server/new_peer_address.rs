@@ -7,6 +7,7 @@ use crate::reason::Warning;
 use crate::relations::cluster::PeerMove;
 use crate::remedy::joined;
 use crate::world::World;
+use crate::world::contact::Contact;
 use crate::world::naming::unit_or_name;
 use crate::world::peer_move::{MovedMember, is_new_address};
 
@@ -36,8 +37,9 @@ fn listens_elsewhere(w: &World) -> bool {
 pub(crate) fn reached(w: &World) -> Vec<String> {
     let before = w.own_record().tried_peer_urls;
     let is_reached = |moved: &MovedMember<'_>| {
-        let is_open = w.contact(&moved.member.name).is_some_and(|contact| contact.peer == PortAnswer::Open);
-        is_open || before.get(moved.url) == Some(&true)
+        // A server that hangs up was reached too, and `health` reports that fault.
+        let accepts = |contact: &Contact| contact.peer == PortAnswer::Open || contact.hangs_up_on_peers();
+        w.contact(&moved.member.name).is_some_and(accepts) || before.get(moved.url) == Some(&true)
     };
     w.moved_members().filter(is_reached).map(|moved| moved.url.clone()).collect()
 }
@@ -57,7 +59,7 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_ports::etcd::PortAnswer::{Open, Refused, Silent};
+    use etcd_charm_ports::etcd::PortAnswer::{HangsUp, Open, Refused, Silent};
 
     use super::*;
     use crate::decide::next;
@@ -104,6 +106,7 @@ mod tests {
         assert!(!w.needs_contacts());
         w.etcd.contacts = Reading::Unknown("not tried".into());
         assert_eq!(reached(&w), [NEW_URL], "later hooks keep the result");
+        assert_eq!(reached(&after_move(Some(PeerMove::Listening), HangsUp)), [NEW_URL]);
     }
 
     #[test]
