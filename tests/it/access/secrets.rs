@@ -155,5 +155,12 @@ fn a_consumer_learns_of_a_change_that_happens_during_secret_remove() {
     model.remove_relation("shop", "etcd:etcd-client");
     wait_until_unrelated(&model);
     assert_eq!(answers(&model), [""; 0]);
+
+    // A full check removes a secret that an earlier hook has left behind, but not the charm's own secrets.
+    model.exec("etcd/0", "secret-add --label etcd-client.4000000000000000.tls tls=unknown");
+    model.exec("etcd/0", "rm -f /run/etcd-charm.status && hooks/update-status");
+    assert_eq!(answers(&model), [""; 0]);
+    model.exec("etcd/0", "secret-info-get --label certificate-authority");
+    model.exec("etcd/0", "secret-info-get --label sealing-key");
     model.assert_no_hook_failed();
 }
