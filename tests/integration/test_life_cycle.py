@@ -140,8 +140,8 @@ def test_an_action_reads_a_boolean_and_a_number(juju: jubilant.Juju) -> None:
     show = f"tar xzOf {path} client.crt | openssl x509 -noout -subject -enddate"
     subject, end = juju.exec(show, unit=unit).stdout.splitlines()
     assert "CN" not in subject, "a certificate for a password login has no common name"
-    expiry = datetime.datetime.strptime(end, "notAfter=%b %d %H:%M:%S %Y GMT").replace(tzinfo=datetime.UTC)
-    assert round((expiry - datetime.datetime.now(datetime.UTC)) / datetime.timedelta(days=1)) == 30
+    expiry = datetime.datetime.strptime(end, "notAfter=%b %d %H:%M:%S %Y GMT").replace(tzinfo=datetime.timezone.utc)
+    assert round((expiry - datetime.datetime.now(datetime.timezone.utc)) / datetime.timedelta(days=1)) == 30
 
 
 def test_a_new_port_reaches_members_and_client(juju, client):
