@@ -71,7 +71,7 @@ async fn share(request: &Request<'_>, contents: &[Databag; 2], tools: &Tools) ->
     );
     let [user_label, tls_label] = Answer::labels(request.key);
     let [user, tls] = contents;
-    // Older releases of Juju refuse a long CA chain. No secret is left behind if that one comes first.
+    // The TLS secret comes first: if an older Juju refuses its long CA chain, no secret is left behind.
     let tls_id = tools.secret_put(&tls_label, tls).await?;
     let user_id = tools.secret_put(&user_label, user).await?;
     let ids = [user_id, tls_id].map(|id| match request.model {
