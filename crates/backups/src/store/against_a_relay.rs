@@ -247,14 +247,19 @@ async fn a_container_tells_a_wrong_clock_from_a_wrong_key_only_by_a_detail() {
 }
 
 #[tokio::test]
-async fn a_busy_store_has_not_refused_an_upload_for_good() {
+async fn an_upload_that_may_succeed_at_the_next_attempt_is_not_refused() {
     for (status, code, is_lasting) in [
         ("403 Forbidden", "AccessDenied", true),
         ("507 Insufficient Storage", "XMinioStorageFull", true),
+        ("400 Bad Request", "XMinioAdminBucketQuotaExceeded", true),
+        ("400 Bad Request", "RequestTimeout", false),
+        ("400 Bad Request", "IncompleteBody", false),
+        ("409 Conflict", "OperationAborted", false),
         ("503 Service Unavailable", "SlowDown", false),
+        ("524 A Timeout Occurred", "Unheard", false),
     ] {
         let store = failing(status, code).await;
         let error = store.writer(&settings(ClusterId(1), 0)).put("a", vec![]).await.unwrap_err();
-        assert_eq!(is_lasting_refusal(&error), is_lasting, "{status}");
+        assert_eq!(is_lasting_refusal(&error), is_lasting, "{status} {code}");
     }
 }

@@ -17,6 +17,9 @@ const WRONG_REGION: [&str; 2] = ["AuthorizationHeaderMalformed", "PermanentRedir
 /// How S3 and Azure say that this machine's clock is wrong. Azure has no code for that, only a detail.
 const WRONG_CLOCK: [&str; 2] = ["RequestTimeTooSkewed", "Request date header too"];
 
+/// The codes with which S3 answers, as a bad request, an upload that has stalled or was cut short.
+const BROKEN_TRANSFER: [&str; 2] = ["RequestTimeout", "IncompleteBody"];
+
 /// What precedes the HTTP status in the library's error, whose type is private.
 const BEFORE_STATUS: &str = "Server returned non-2xx status code: ";
 
@@ -44,11 +47,15 @@ pub(crate) fn denies_access(error: &Error) -> bool {
         || failed.mentions(&NO_STORE)
 }
 
-/// Whether the store has refused a request, and not because it is busy or failing just now.
+/// Whether the store has refused a request in a way that a retry cannot change. That is a warning at once, so an unknown
+/// response does not count: it is reported once it has lasted, like any other failure.
 pub(crate) fn is_lasting_refusal(error: &Error) -> bool {
-    let is_temporary = |failed: &CallFailed| matches!(failed.status(), Some(408 | 429 | 500 | 502..=504));
-    let is_refused = |failed: &CallFailed| failed.is_refusal && !is_temporary(failed);
-    error.is::<StoreFull>() || error.downcast_ref().is_some_and(is_refused)
+    let Some(failed) = error.downcast_ref::<CallFailed>() else { return error.is::<StoreFull>() };
+    if failed.route.is_none() {
+        return failed.is_refusal;
+    }
+    let has_lasting_status = matches!(failed.status(), Some(400..=405 | 413 | 501 | 507));
+    has_lasting_status && !failed.mentions(&BROKEN_TRANSFER)
 }
 
 /// The kind of this error, if it comes from a store or from a lack of disk space.
