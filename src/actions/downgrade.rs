@@ -65,11 +65,12 @@ pub(super) async fn run(call: Call<'_>, world: &World, parameters: &Parameters) 
         tools.progress(&format!("etcd is preparing its members for {to}")).await;
     }
     if downgrade::is_wanted(world, to) {
-        if !only_look {
-            start_switch(call, world, to).await?;
+        if only_look {
+            return output(format!("the members are prepared for {to}, which the options already name"));
         }
+        start_switch(call, world, to).await?;
         return output(format!(
-            "the members are prepared for {to}, which the options name already; see juju status"
+            "the members are prepared for {to}, which the options already name; follow the switch with juju status"
         ));
     }
     if !is_prepared && !reaches(&client(world).await?, |prepared| prepared == Some(to)).await? {
@@ -101,7 +102,9 @@ async fn await_all_members(world: &World, to: Minor) -> Result<()> {
         for (member, status) in cluster.survey().await? {
             let name = cluster::name(&member);
             let status = status.map_err(|why| anyhow!("{name} does not respond: {why}"))?;
-            ensure!(status.downgrade_to == Some(to), "{name} is not prepared yet");
+            // An `update-status` on another unit may have switched its member meanwhile.
+            let has_switched = status.version.minor_version() == to;
+            ensure!(has_switched || status.downgrade_to == Some(to), "{name} is not prepared yet");
         }
         Ok(())
     };
