@@ -94,18 +94,20 @@ fn assert_healthy_without_a_warning(model: &Model) {
     model.assert_no_hook_failed();
 }
 
+fn has_given_up_restart(model: &Model, unit: &str) -> bool {
+    let status = model.shown(unit);
+    status.starts_with("blocked Cannot restart etcd") || status.starts_with("waiting Waiting to restart etcd")
+}
+
 #[test]
 fn a_changed_option_stops_no_member_behind_a_firewall_that_rejects_new_peer_connections() {
     let model = cluster("bind_to_all_interfaces=false");
     let pids = UNITS.map(|unit| model.server_pid(unit));
     reject_new_peer_connections(&model, "0.0.0.0/0");
     model.configure("heartbeat_interval=150");
-    let has_given_up = |unit: &&str| {
-        let status = model.shown(unit);
-        status.starts_with("blocked Cannot restart etcd")
-            || status.starts_with("waiting Waiting to restart etcd")
-    };
-    wait_until("all hooks to give up the restart", || UNITS.iter().all(has_given_up));
+    wait_until("all hooks to give up the restart", || {
+        UNITS.iter().all(|unit| has_given_up_restart(&model, unit))
+    });
     model.wait_idle("etcd");
     assert_eq!(UNITS.map(|unit| model.server_pid(unit)), pids);
 }
@@ -142,9 +144,10 @@ fn only_one_member_that_listens_on_one_address_moves_behind_a_firewall() {
     let pids = UNITS.map(|unit| model.server_pid(unit));
     reject_new_peer_connections(&model, "192.0.2.0/24");
     bind(&model, "cluster");
-    let restarted =
-        Vec::from_iter(UNITS.iter().zip(&pids).filter(|(unit, pid)| model.server_pid(unit) != **pid));
-    assert_eq!(restarted.len(), 1, "{restarted:?}");
+    let restarted = || UNITS.iter().zip(&pids).filter(|(unit, pid)| model.server_pid(unit) != **pid).count();
+    let refusing = || UNITS.iter().filter(|unit| has_given_up_restart(&model, unit)).count();
+    wait_until("the other units to give up or to restart", || refusing() == 2 || restarted() > 1);
+    assert_eq!(restarted(), 1);
     assert_eq!(UNITS.map(|unit| model.get(unit, "kept")), ["yes"; 3]);
 }
 
