@@ -11,7 +11,8 @@ pub fn a_rejected_client_is_named_but_a_probe_is_not(model: &Model) {
         try() { curl -s --noproxy '*' --cacert "$ETCDCTL_CACERT" --interface "$@"; true; }
         try 127.0.0.66 http://127.0.0.1:2379/health
         try 127.0.0.66 https://127.0.0.1:2379/health
-        try 127.0.0.88 --tls-max 1.2 --ciphers PSK:DHE-RSA-AES128-SHA https://127.0.0.1:2379/health
+        suites_that_go_lacks=ECDHE-ECDSA-AES256-SHA384:ECDHE-RSA-AES256-SHA384
+        try 127.0.0.88 --tls-max 1.2 --ciphers $suites_that_go_lacks https://127.0.0.1:2379/health
         try 127.0.0.77 --cert c --key k https://127.0.0.1:2379/health"#;
     let status = model.shown("etcd/0");
     model.shell("etcd/0", connect);
