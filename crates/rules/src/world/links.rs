@@ -76,7 +76,9 @@ impl World {
             let contact = self.contact(&member.name)?;
             let is_closed = contact.is_peer_port_closed() && !self.is_about_to_listen(member);
             // A member that has a new address may need the others to restart before it can register that address.
-            let has_moved = contact.client != PortAnswer::Open || contact.answers_elsewhere;
+            // One that refuses at its registered address still has it, and registers the new one by itself.
+            let has_lost_address = contact.answers_elsewhere && contact.peer == PortAnswer::Silent;
+            let has_moved = contact.client != PortAnswer::Open || has_lost_address;
             (is_closed && !has_moved)
                 .then_some(ClosedPeerPort { member, port: port_of(&contact.target.peer)? })
         });

@@ -163,6 +163,21 @@ mod tests {
     }
 
     #[test]
+    fn a_member_that_has_restarted_at_an_unregistered_address_blocks_restarts() {
+        let answering_elsewhere = |at_registered_address| {
+            let mut w = settled(0, &three());
+            answer_ports(&mut w, Open, Open);
+            let Reading::Known(contacts) = &mut w.etcd.contacts else { panic!("the ports were tried") };
+            let contact = contacts.get_mut("etcd1").unwrap();
+            contact.peer = at_registered_address;
+            contact.answers_elsewhere = true;
+            w
+        };
+        assert!(why_not_restart(&answering_elsewhere(Refused)).is_some());
+        assert_eq!(why_not_restart(&answering_elsewhere(Silent)), None, "it has lost its address");
+    }
+
+    #[test]
     fn a_unit_publishes_its_move_and_whether_its_server_listens_there() {
         let mut w = settled(0, &three());
         let old_url = "https://10.0.0.1:2380";
