@@ -30,12 +30,6 @@ impl Links {
         members.iter().filter(|member| !self.is_broken(leader, member.id)).count()
     }
 
-    /// Those of these members that reach the most of the others.
-    pub fn best_connected<'a>(&self, members: &[&'a Member]) -> Vec<&'a Member> {
-        let widest = members.iter().map(|member| self.reach(member.id, members)).max();
-        members.iter().copied().filter(|member| Some(self.reach(member.id, members)) == widest).collect()
-    }
-
     /// The broken links between these members, in order of their names.
     pub fn broken_among<'a>(&self, members: &[&'a Member]) -> Vec<[&'a Member; 2]> {
         let pairs = members.iter().flat_map(|one| members.iter().map(move |other| [*one, *other]));
