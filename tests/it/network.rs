@@ -88,11 +88,22 @@ fn a_link_that_has_just_broken_keeps_the_third_member_up(model: &Model) {
 
 fn a_firewall_for_new_connections_is_found_before_a_stop(model: &Model) {
     let syn_ack = "match ip protocol 6 0xff match ip sport 2380 0xffff match u8 0x12 0x12 at 33";
+    // A machine that also answers at another address must not be taken for one that has moved.
+    let own = address(model, "etcd/1");
+    let ingress = format!("{}.250", own.rsplit_once('.').unwrap().0);
+    let set_ingress = |address: &str| {
+        model.exec("etcd/1", &format!("relation-set -r $(relation-ids cluster) ingress-address={address}"));
+        model.settle(3);
+    };
+    model.shell("etcd/1", &format!("ip address add {ingress}/32 dev eth0"));
+    set_ingress(&ingress);
     drop_packets(model, "etcd/1", syn_ack);
     assert!(links(model, "etcd/0").contains("cannot open a connection to the peer port of etcd/1"));
     let refusal = model.failing_action("etcd/0", &["pause"]);
     assert!(refusal.contains("would be unable to reconnect, because port 2380 of etcd/1 "), "{refusal}");
     repair(model, &["etcd/1".to_owned()]);
+    set_ingress(&own);
+    model.shell("etcd/1", &format!("ip address del {ingress}/32 dev eth0"));
 }
 
 fn the_printed_command_recovers_from_new_addresses(model: &Model) {

@@ -3,9 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use etcd_charm_ports::etcd::{Member, MemberId, PortAnswer, port_of};
+use etcd_charm_ports::etcd::{Member, MemberId, PortAnswer, host_of, port_of};
 
 use super::World;
+use super::contact::Contact;
 use crate::event::Event;
 
 /// The active peers of each member whose metrics were read.
@@ -70,12 +71,23 @@ impl World {
             let contact = self.contact(&member.name)?;
             let is_closed = contact.is_peer_port_closed() && !self.is_about_to_listen(member);
             // A member that has a new address may need the others to restart before it can register that address.
-            // One that refuses at its registered address still has it, and registers the new one by itself.
-            let has_lost_address = contact.answers_elsewhere && contact.peer == PortAnswer::Silent;
-            let has_moved = contact.client != PortAnswer::Open || has_lost_address;
+            let has_moved = contact.client != PortAnswer::Open || self.has_lost_peer_address(member, contact);
             (is_closed && !has_moved)
                 .then_some(ClosedPeerPort { member, port: port_of(&contact.target.peer)? })
         });
         closed.collect()
+    }
+
+    /// Whether the machine of a member whose client port is open seems to have lost its registered peer address.
+    fn has_lost_peer_address(&self, member: &Member, contact: &Contact) -> bool {
+        // A machine that refuses a connection at an address, or serves clients there, still has that address.
+        if contact.peer != PortAnswer::Silent
+            || host_of(&contact.target.peer) == host_of(&contact.target.client)
+        {
+            return false;
+        }
+        // An address that the member has just registered is silent because of a firewall or a missing route.
+        let is_new = self.unreached_members().any(|moved| moved.member.id == member.id);
+        contact.answers_elsewhere && !is_new
     }
 }

@@ -163,18 +163,24 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_has_restarted_at_an_unregistered_address_blocks_restarts() {
-        let answering_elsewhere = |at_registered_address| {
-            let mut w = settled(0, &three());
+    fn a_closed_peer_port_blocks_restarts_unless_its_address_is_lost() {
+        let blocks = |mut w: World, peer_url: &str, answer| {
             answer_ports(&mut w, Open, Open);
             let Reading::Known(contacts) = &mut w.etcd.contacts else { panic!("the ports were tried") };
             let contact = contacts.get_mut("etcd1").unwrap();
-            contact.peer = at_registered_address;
+            contact.target.peer = peer_url.to_owned();
+            contact.peer = answer;
             contact.answers_elsewhere = true;
-            w
+            why_not_restart(&w).is_some()
         };
-        assert!(why_not_restart(&answering_elsewhere(Refused)).is_some());
-        assert_eq!(why_not_restart(&answering_elsewhere(Silent)), None, "it has lost its address");
+        let unmoved = || settled(0, &three());
+        let (with_clients, apart) = ("https://10.0.0.2:2380", "https://10.2.0.2:2380");
+        assert!(!blocks(unmoved(), apart, Silent), "it has lost its address");
+        assert!(blocks(unmoved(), apart, Refused), "it has restarted at an unregistered address");
+        assert!(blocks(unmoved(), with_clients, Silent), "it serves clients at that address");
+        for published in [None, Some(PeerMove::Listening)] {
+            assert!(blocks(after_move(published, Silent), NEW_URL, Silent), "it has just moved there");
+        }
     }
 
     #[test]
