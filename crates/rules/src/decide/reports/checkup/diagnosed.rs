@@ -65,6 +65,7 @@ fn of_warning(w: &World, measured: &Measured, warning: &Warning) -> Option<Diagn
             | Warning::Fragmented { .. }
             | Warning::NoAutoCompaction
             | Warning::PlainHttp
+            | Warning::Expiring { .. }
             | Warning::ClientExpiring { .. }
             | Warning::Backups { trouble: BackupTrouble::NoKeyFile { .. } }
     );

@@ -138,6 +138,10 @@ fn any_certificate_of_the_chain_is_reported_before_it_expires() {
         for days in [20, 5, -1] {
             let ending = |it: &mut Scene| set_lifetime(&mut it.w, role, -300 * 86_400..days * 86_400);
             assert_eq!(not_ok(ending), ["certificates"], "{role:?}, {days} days");
+            let mut scene = Scene::ready_for_production();
+            ending(&mut scene);
+            let told = scene.told("certificates");
+            assert_eq!(told.matches(" expire").count(), 1, "{role:?}, {days} days: {told}");
         }
     }
 }
