@@ -21,6 +21,7 @@ mod roster;
 mod usage;
 mod writer;
 
+pub(super) use accounts::decode_user;
 pub use accounts::{Accounts, accounts};
 pub use keys::{count_keys, each_batch, inspect_keys, verify};
 pub use order::ByteOrder;
@@ -214,6 +215,15 @@ pub(super) mod tests {
         }
         std::fs::write(&database, file("3.6.0")).unwrap();
         assert!(!has_users(&database).unwrap(), "they were never on");
+    }
+
+    #[test]
+    fn a_damaged_user_is_reported_as_damage_of_the_database() {
+        let home = tempfile::tempdir().unwrap();
+        let database = home.path().join("db");
+        std::fs::write(&database, file_with("authUsers", "root", "\u{7f}")).unwrap();
+        let error = crate::etcd::is_root(&database, "root").unwrap_err().to_string();
+        assert_eq!(error, damaged("a user cannot be read").to_string());
     }
 
     /// Whatever a single byte contains, the result is an answer or an error, without a panic or a hang.

@@ -10,9 +10,8 @@ use etcd_client::{Permission, RoleRevokePermissionOptions, UserAddOptions};
 
 use super::Result;
 use super::client::Client;
-use super::database::{has_users, value};
+use super::database::{decode_user, has_users, value};
 use super::error::Error;
-use super::records::{User, decode};
 
 /// The role that may do everything, and the user that has it as long as users and roles are on.
 pub const ROOT: &str = "root";
@@ -20,7 +19,7 @@ pub const ROOT: &str = "root";
 /// Whether a database gives this user the role `root`.
 pub fn is_root(database: &Path, user: &str) -> io::Result<bool> {
     let record = value(database, b"authUsers", user.as_bytes())?.unwrap_or_default();
-    Ok(decode::<User>(&record)?.roles.iter().any(|role| role == ROOT.as_bytes()))
+    Ok(decode_user(&record)?.roles.iter().any(|role| role == ROOT.as_bytes()))
 }
 
 /// Tells two states of one cluster's users and roles apart, without saying anything about them.

@@ -40,7 +40,7 @@ pub fn accounts(database: &Path) -> io::Result<Accounts> {
     })?;
     pages.walk_bucket(b"authUsers", &mut |item| {
         count(item.key.len() + item.value.len())?;
-        let user: User = decode(item.value).map_err(|_| damaged("a user cannot be read"))?;
+        let user = decode_user(item.value)?;
         if !user.password.is_empty() {
             accounts.with_password.insert(text(item.key));
         }
@@ -48,4 +48,9 @@ pub fn accounts(database: &Path) -> io::Result<Accounts> {
         Ok(())
     })?;
     Ok(accounts)
+}
+
+/// Reads a record of the bucket `authUsers`.
+pub(in crate::etcd) fn decode_user(record: &[u8]) -> io::Result<User> {
+    decode(record).map_err(|_| damaged("a user cannot be read"))
 }
