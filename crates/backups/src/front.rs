@@ -11,7 +11,7 @@ pub enum Front {
 }
 
 /// The same thing as each front says it.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Phrase {
     charm: &'static str,
     command_line: &'static str,

@@ -10,9 +10,6 @@ use etcd_charm_rules::world::room::for_member;
 
 use crate::store::StoreFull;
 
-pub(crate) const LOWER_RETENTION: &str =
-    "lower backup_keep, backup_log_window and backup_retention, then run create-backup apply-retention=true";
-
 /// Fails unless this many bytes can be written to the directory, and, on a machine with a member, its WAL could still
 /// grow beside them.
 pub(super) fn check(directory: &Path, bytes: u64) -> Result<()> {
@@ -28,28 +25,24 @@ fn needed(bytes: u64) -> u64 {
     if data_disk().is_some() { for_member(bytes, 0) } else { bytes }
 }
 
-/// The free space that the directory needs before this many bytes can stay in it for good. On etcd's own disk a whole
-/// quota must stay free: that lets the database grow to its quota, and then be defragmented to its present size.
-fn needed_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> u64 {
-    needed(if is_on_data_disk(directory) { bytes.saturating_add(quota_bytes) } else { bytes })
-}
-
 /// Fails unless this many bytes can stay in the directory for good. A lack of space is [`StoreFull`].
+///
+/// On etcd's own disk a whole quota must stay free: that lets the database grow to its quota, and then be defragmented
+/// to its present size.
 pub(super) fn check_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> Result<()> {
-    let needed_bytes = needed_for_good(directory, bytes, quota_bytes);
-    let checked = if is_on_data_disk(directory) {
-        let remedy = format!(
-            "free some space, lower quota_backend_bytes, back up to another disk or a bucket, or {LOWER_RETENTION}"
-        );
-        disk::check(directory, needed_bytes, &remedy).context(
+    let is_shared = is_on_data_disk(directory);
+    let bytes = if is_shared { bytes.saturating_add(quota_bytes) } else { bytes };
+    let checked = if is_shared {
+        let remedy = "free some space, lower quota_backend_bytes, or back up to another disk or a bucket";
+        check_with_remedy(directory, bytes, remedy).context(
             "the directory is on etcd's own disk, which must keep at least as much free space as etcd's quota",
         )
     } else {
-        check_with_remedy(directory, bytes, &format!("free some space, or {LOWER_RETENTION}"))
+        check_with_remedy(directory, bytes, "free some space")
     };
     match checked {
         Err(cause) if cause.is::<disk::NoSpace>() => {
-            let missing_bytes = needed_bytes.saturating_sub(disk::free(directory)?.bytes);
+            let missing_bytes = needed(bytes).saturating_sub(disk::free(directory)?.bytes);
             Err(StoreFull { cause, missing_bytes }.into())
         }
         checked => checked,

@@ -55,6 +55,10 @@ const CHILDREN_MAX: usize = 1_000_000;
 /// The codes with which a server says that the whole store is missing, and not just one object.
 const NO_STORE: [&str; 2] = ["NoSuchBucket", "ContainerNotFound"];
 
+/// The remedy for a full store that deletes backups.
+const LOWER_RETENTION: &str =
+    "lower backup_keep, backup_log_window and backup_retention, then run create-backup apply-retention=true";
+
 /// The error for an object that is not there.
 #[derive(Debug, thiserror::Error)]
 #[error("there is no such object")]
@@ -62,7 +66,7 @@ pub(super) struct Missing;
 
 /// The error for a directory that lacks space for an object. A lack of scratch space is a different error.
 #[derive(Debug, thiserror::Error)]
-#[error("{cause:#}")]
+#[error("{cause:#}; or {LOWER_RETENTION}")]
 pub struct StoreFull {
     pub(crate) cause: Error,
     /// How much more free space the object needs.
@@ -101,6 +105,16 @@ impl CallFailed {
 /// Whether the store has answered a call with an error, as it does for a locked object.
 pub fn is_refusal(error: &Error) -> bool {
     error.downcast_ref::<CallFailed>().is_some_and(|failed| failed.is_refusal)
+}
+
+/// The same error without the advice to lower the retention, for a backup that has failed although that was just done.
+pub fn without_retention_advice(error: Error) -> Error {
+    if let Some(full) = error.downcast_ref::<StoreFull>() {
+        return anyhow!("{:#}", full.cause);
+    }
+    let failed = error.downcast_ref::<CallFailed>();
+    let reworded = failed.and_then(|failed| failed.route.as_ref()?.explain_still_full(failed));
+    reworded.map_or(error, Error::msg)
 }
 
 /// A client that reads the bucket, the container or the directory with the backups.

@@ -12,7 +12,7 @@ use etcd_charm_backups::coordinator::lineage;
 use etcd_charm_backups::format::names::{ACCEPTED, Full, LOST};
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::service::state_file;
-use etcd_charm_backups::store::{StoreFull, is_refusal};
+use etcd_charm_backups::store::{StoreFull, is_refusal, without_retention_advice};
 use etcd_charm_backups::time::Timestamp;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::backups::WORK;
@@ -152,7 +152,7 @@ async fn take_after_cut(taker: Taker<'_>, cut: Result<EarlyCut>, cause: &str, to
         Err(error) => format!("some expired backups may remain: {error:#}"),
     };
     let taker = Taker { applies_retention: true, ..taker };
-    let full = telling(Box::pin(taker.take()), progress, tools).await;
+    let full = telling(Box::pin(taker.take()), progress, tools).await.map_err(without_retention_advice);
     let full = full.with_context(|| format!("the backup failed although {options} was applied early"));
     Outcome { full, cut: Some(format!("{options}, {cause}; {effect}")) }
 }

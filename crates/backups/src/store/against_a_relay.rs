@@ -263,3 +263,24 @@ async fn an_upload_that_may_succeed_at_the_next_attempt_is_not_refused() {
         assert_eq!(is_lasting_refusal(&error), is_lasting, "{status} {code}");
     }
 }
+
+#[tokio::test]
+async fn a_bucket_that_is_still_full_after_a_lower_retention_gets_other_advice() {
+    for (code, advice) in
+        [("XMinioAdminBucketQuotaExceeded", "(raise the bucket's quota"), ("InvalidAccessKeyId", "keys")]
+    {
+        let store = failing("400 Bad Request", code).await;
+        let error = store.writer(&settings(ClusterId(1), 0)).put("a", vec![]).await.unwrap_err();
+        assert_eq!(format!("{error:#}").contains("apply-retention"), code.contains("Quota"), "{error:#}");
+        let text = format!("{:#}", super::without_retention_advice(error));
+        assert!(text.contains(advice) && text.contains(code) && !text.contains("apply-retention"), "{text}");
+    }
+}
+
+#[test]
+fn a_directory_that_is_still_full_after_a_lower_retention_gets_only_the_other_advice() {
+    let full = super::StoreFull { cause: anyhow::anyhow!("no space; free some space"), missing_bytes: 1 };
+    let error = anyhow::Error::new(full).context("cannot store the backup");
+    assert!(format!("{error:#}").ends_with("create-backup apply-retention=true"), "{error:#}");
+    assert_eq!(format!("{:#}", super::without_retention_advice(error)), "no space; free some space");
+}

@@ -25,6 +25,9 @@ pub(super) const LOCKED: Phrase = Phrase::same(
     "an immutability policy or a hold protects the object: make backup_log_window longer than the policy",
 );
 
+/// The remedy for a store that has reached its quota.
+pub(super) const FULL: Phrase = Phrase::same(super::LOWER_RETENTION);
+
 /// The error codes with which S3 and Azure ask for a retry.
 const BUSY: [&str; 5] =
     ["SlowDown", "ServerBusy", "ServiceUnavailable", "InternalError", "OperationTimedOut"];
@@ -84,6 +87,16 @@ impl Route {
 
     /// Puts the library's deepest cause of an error into words that name the address and the option to correct.
     pub fn explain(&self, failure: &CallFailed, front: Front) -> String {
+        self.explain_with(failure, self.remedy(failure).of(front))
+    }
+
+    /// The explanation for a store that is still full after a lower retention; `None` for any other failure.
+    pub fn explain_still_full(&self, failure: &CallFailed) -> Option<String> {
+        let remedy = "raise the bucket's quota; with versioning, deleted objects free no space";
+        (self.remedy(failure) == FULL).then(|| self.explain_with(failure, remedy))
+    }
+
+    fn explain_with(&self, failure: &CallFailed, remedy: &str) -> String {
         let cause = failure.cause.trim();
         let mut address = self.endpoint.clone();
         if let Some(proxy) = &self.proxy {
@@ -96,7 +109,7 @@ impl Route {
             (Some(code), Some(message)) => format!("{} ({code})", one_line(message, MESSAGE_BYTES_MAX)),
             _ => cause.to_owned(),
         };
-        format!("{address} ({}): {what}", self.remedy(failure).of(front))
+        format!("{address} ({remedy}): {what}")
     }
 
     fn remedy(&self, failure: &CallFailed) -> Phrase {

@@ -7,7 +7,7 @@ use etcd_charm_ports::juju::Proxies;
 use etcd_charm_rules::relations::s3::Bucket;
 use object_store::aws::{AmazonS3Builder, Checksum};
 
-use super::route::{Advice, LOCKED, Route};
+use super::route::{Advice, FULL, LOCKED, Route};
 use super::{Retries, Store};
 use crate::front::Phrase;
 
@@ -17,7 +17,6 @@ const WRONG_KEYS: Phrase = Phrase::new(
     "check the integrator's keys",
     "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN",
 );
-const FULL: Phrase = Phrase::same(crate::room::LOWER_RETENTION);
 const ADVICE: Advice = Advice {
     known: &[
         ("AuthorizationHeaderMalformed", WRONG_REGION),
