@@ -326,6 +326,13 @@ fn an_operator_is_told_what_to_do_in_one_line() {
     for next in [Next::Done(vague.clone()), Next::Wait(Waiting::Members(vague))] {
         assert!(refusal(&w, &next).contains("without saying what to do"));
     }
+    let twice = Reason::from(OptionReason::Invalid {
+        errors: "backup_retention: daily is given twice; keep one".into(),
+        summary: crate::reason::Short::new("backup_retention: the value is invalid"),
+    });
+    assert_eq!(super::words::check_reason(&twice), Ok(()));
+    assert!(said(Status::active("many words ".repeat(100) + "more")).contains("too long"));
+    assert_eq!(said(Status::active(format!("quotes {}", "9".repeat(5000)))), "");
 }
 
 #[test]

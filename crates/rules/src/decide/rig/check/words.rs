@@ -1,9 +1,9 @@
 //! What an operator reads: one line that says what to do, or what the unit is waiting for.
 
-use etcd_charm_ports::juju::{Status, StatusKind};
+use etcd_charm_ports::juju::{Status, StatusKind, one_line};
 
 use super::verdict::{Verdict, demand};
-use crate::reason::Reason;
+use crate::reason::{OptionReason, Reason};
 
 /// Longer messages are useless in `juju status`.
 const CHARACTERS_MAX: usize = 1000;
@@ -53,6 +53,9 @@ pub(super) fn check_reason(reason: &Reason) -> Verdict {
     let names_cause = !reason.status().in_table().contains("see the health action for details");
     demand(names_cause, &format!("no short form fits: {reason}"))?;
     let advice = reason.advice();
+    if advice.is_empty() && reason.parts().into_iter().any(names_invalid_option) {
+        return check_line(&reason.to_string());
+    }
     if advice.is_empty() || reason.kind() != StatusKind::Blocked {
         return check(&reason.status());
     }
@@ -60,10 +63,17 @@ pub(super) fn check_reason(reason: &Reason) -> Verdict {
     demand(advice.iter().any(|it| !it.remedies().is_empty()), &format!("blocked without a remedy: {reason}"))
 }
 
+/// The remedy for an invalid option is another value, so the message needs only the form `OPTION: PROBLEM`.
+fn names_invalid_option(reason: &Reason) -> bool {
+    matches!(reason, Reason::Option(OptionReason::Invalid { errors, .. }) if errors.contains(": "))
+}
+
 fn check_line(words: &str) -> Verdict {
     let is_one_line = !words.trim().is_empty() && !words.contains(['\n', '\r']) && words.trim() == words;
     demand(is_one_line, "the message is not one line")?;
-    demand(words.chars().count() <= CHARACTERS_MAX, "the message is too long")?;
+    // A message may quote a value of any length, of which the operator sees only the beginning.
+    let shown = one_line(words, usize::MAX);
+    demand(shown.chars().count() <= CHARACTERS_MAX, "the message is too long")?;
     let is_raw = ["Some(", "None", "Err(", "Ok("].iter().any(|raw| words.contains(raw));
     demand(!is_raw, "the message shows debug output")
 }
