@@ -247,3 +247,11 @@ fn the_advised_restore_returns_the_lost_writes_if_a_clock_dated_them_after_the_r
     assert!(after(&[]).stage.etcd.is_living(restored.state()), "{target:?}");
     assert!(!run.stage.etcd.is_living(restored.state()), "{target:?}");
 }
+
+/// The wanted time is just after the last one that the wrong clock has shown, so its error adds to the usual ten seconds.
+#[test]
+fn only_the_times_that_a_believed_clock_has_blurred_are_restored_inexactly() {
+    let wrong = [Clock(0, 51_549), idle(10), Clock(0, 43_599), Pass { ticks: 45, busy: 5 }];
+    let healed = [Heal, Pass { ticks: 10, busy: 1 }, busy(20)];
+    assert_true(ONE_UNIT, &[&wrong[..], &healed].concat());
+}

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use super::DOUBT;
 use crate::simulation::faults::Fault;
 use crate::simulation::service::Service;
 use crate::simulation::stage::{HOUR, Stage};
@@ -70,7 +71,9 @@ impl WrongClocks {
         self.misled_at.push(stage.now);
         if is_believed {
             self.believed_at = stage.now;
-            self.blurred.push(earliest..=latest);
+            // A restore may return the state from `DOUBT` before the wanted time, as the believed clock has dated it.
+            let end = if latest > stage.now { latest + DOUBT } else { latest };
+            self.blurred.push(earliest..=end);
         }
     }
 
