@@ -98,8 +98,13 @@ impl CallFailed {
             Some(route) => route.explain(self, front),
             None => self.cause.clone(),
         };
-        words.chars().filter(|c| !c.is_control()).take(300).collect()
+        fit_for_status(&words)
     }
+}
+
+/// A store's response can have any length and content.
+fn fit_for_status(words: &str) -> String {
+    words.chars().filter(|c| !c.is_control()).take(300).collect()
 }
 
 /// Whether the store has answered a call with an error, as it does for a locked object.
@@ -107,14 +112,15 @@ pub fn is_refusal(error: &Error) -> bool {
     error.downcast_ref::<CallFailed>().is_some_and(|failed| failed.is_refusal)
 }
 
-/// The same error without the advice to lower the retention, for a backup that has failed although that was just done.
+/// For a backup that has failed right after a lower retention was applied. If the store is still full, returns only that
+/// cause, without the advice to lower the retention. Any other error stays as it is.
 pub fn without_retention_advice(error: Error) -> Error {
     if let Some(full) = error.downcast_ref::<StoreFull>() {
         return anyhow!("{:#}", full.cause);
     }
     let failed = error.downcast_ref::<CallFailed>();
     let reworded = failed.and_then(|failed| failed.route.as_ref()?.explain_still_full(failed));
-    reworded.map_or(error, Error::msg)
+    reworded.map_or(error, |words| Error::msg(fit_for_status(&words)))
 }
 
 /// A client that reads the bucket, the container or the directory with the backups.

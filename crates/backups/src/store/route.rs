@@ -25,7 +25,7 @@ pub(super) const LOCKED: Phrase = Phrase::same(
     "an immutability policy or a hold protects the object: make backup_log_window longer than the policy",
 );
 
-/// The remedy for a store that has reached its quota.
+/// The remedy for a store that has reached its quota, or whose disks are full.
 pub(super) const FULL: Phrase = Phrase::same(super::LOWER_RETENTION);
 
 /// The error codes with which S3 and Azure ask for a retry.
@@ -92,7 +92,8 @@ impl Route {
 
     /// The explanation for a store that is still full after a lower retention; `None` for any other failure.
     pub fn explain_still_full(&self, failure: &CallFailed) -> Option<String> {
-        let remedy = "raise the bucket's quota; with versioning, deleted objects free no space";
+        let remedy =
+            "raise the bucket's quota, or free space on the server; with versioning, deletions free none";
         (self.remedy(failure) == FULL).then(|| self.explain_with(failure, remedy))
     }
 

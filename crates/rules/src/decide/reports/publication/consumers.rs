@@ -36,7 +36,7 @@ pub(super) fn wanted(w: &World, one: &Related) -> (Option<Changes>, Option<Chang
         Endpoint::S3 => (None, Some(backups::request(w, StoreKind::S3))),
         Endpoint::Azure => (None, Some(backups::request(w, StoreKind::Azure))),
         Endpoint::CosAgent => (collector::wanted(w), None),
-        // See `certificate_request`.
+        // See `super::certificate_request`.
         Endpoint::Certificates => (None, None),
     }
 }
