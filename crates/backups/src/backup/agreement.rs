@@ -38,8 +38,13 @@ pub(crate) async fn collect_votes(client: &Client) -> Result<Votes> {
         .retain(|voter| voter.id != status.member && !finding.as_ref().is_some_and(|it| it.names(voter.id)));
 
     let before = client.confirm_quorum().await?;
-    let mut pending: FuturesUnordered<_> =
-        voters.iter().map(|voter| timeout(VOTE_TIMEOUT, agrees(client, before, voter))).collect();
+    // Each vote is a task of its own, which finishes even if the majority is reached without it. etcd counts a cancelled
+    // read as a failed request, and on a quiet cluster that would raise an alert.
+    let ask = |voter: Member| {
+        let client = client.clone();
+        tokio::spawn(async move { timeout(VOTE_TIMEOUT, agrees(&client, before, &voter)).await? })
+    };
+    let mut pending: FuturesUnordered<_> = voters.into_iter().map(ask).collect();
     while !votes.has_majority()
         && let Some(vote) = pending.next().await
     {

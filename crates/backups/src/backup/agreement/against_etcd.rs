@@ -78,6 +78,35 @@ async fn start_cluster(binaries: &Binaries, pki: &Pki) -> Vec<Server> {
 mod slow {
     use super::*;
 
+    /// The reads that ended with an error on any server, including those that their client has cancelled.
+    async fn failed_reads(servers: &[Server]) -> usize {
+        let is_failed_read = |line: &&str| {
+            line.starts_with("grpc_server_handled_total{")
+                && line.contains(r#"grpc_method="Range""#)
+                && !line.contains(r#"grpc_code="OK""#)
+        };
+        let mut sum = 0;
+        for server in servers {
+            let text = eventually(|| server.client.metrics()).await.unwrap();
+            let counts = text.lines().filter(is_failed_read).filter_map(|line| line.rsplit(' ').next());
+            sum += counts.map(|count| count.parse::<usize>().unwrap()).sum::<usize>();
+        }
+        sum
+    }
+
+    #[test]
+    fn a_vote_that_comes_after_the_majority_is_not_counted_as_a_failed_request() {
+        let pki = Pki::new();
+        on_every_version(async |binaries| {
+            let servers = start_cluster(&binaries, &pki).await;
+            let before = failed_reads(&servers).await;
+            for _ in 0..30 {
+                assert!(collect_votes(&servers[0].client).await.unwrap().has_majority());
+            }
+            assert_eq!(failed_reads(&servers).await, before);
+        });
+    }
+
     #[test]
     fn equal_database_hashes_save_the_scan_but_neither_hide_nor_clear_a_divergence() {
         let pki = Pki::new();
