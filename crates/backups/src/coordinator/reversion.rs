@@ -32,7 +32,7 @@ pub(crate) struct Reversion {
     backup: Point,
     /// The last state of the lost history that can be restored.
     end: Point,
-    /// The cluster has reached the same revision again from the same backup.
+    /// The cluster continues from the same backup, so it reaches the same revision again.
     is_revision_reused: bool,
 }
 
@@ -58,8 +58,7 @@ impl Coordinator {
         {
             self.saved.reversion = Some(found);
         }
-        self.saved.reversion =
-            self.saved.reversion.and_then(|known| self.updated_reversion(known, source, answer));
+        self.saved.reversion = self.saved.reversion.and_then(|known| self.updated_reversion(known, source));
     }
 
     fn find_reversion(&self, answer: Answer) -> Option<Reversion> {
@@ -81,7 +80,7 @@ impl Coordinator {
     }
 
     /// `None` if the cluster has the lost history after all, because only this unit's member had lacked it.
-    fn updated_reversion(&self, mut known: Reversion, source: &Source, answer: Answer) -> Option<Reversion> {
+    fn updated_reversion(&self, mut known: Reversion, source: &Source) -> Option<Reversion> {
         let Some(newest) = history::newest(source) else { return Some(known) };
         let has_lost_end = newest.has(known.timeline, known.end.revision);
         if has_lost_end && self.view().is_some_and(|view| view.lineage == Some(Lineage::Proved)) {
@@ -92,14 +91,12 @@ impl Coordinator {
         if let Some(last) = lost.and_then(|lost| lost.chain(known.end.revision).last()) {
             known.end = last.last;
         }
-        // Several units may each have begun a timeline, and a restore considers all that share the backup.
-        known.is_revision_reused |= known.target().histories(source).iter().any(|history| {
-            // Listings can miss segments that arrive late, but the member shows how far a timeline may reach.
-            let reach = history.timeline.highest().max(answer.revision);
-            history.id() > known.timeline
-                && !history.has(known.timeline, known.end.revision)
-                && reach >= known.end.revision
-        });
+        // Several units may each have begun a timeline, and a restore considers all that share the backup. Such a timeline
+        // can reach the lost revision before the next listing, or before the operator runs the command.
+        let continues_without_end = |history: &History<'_>| {
+            history.id() > known.timeline && !history.has(known.timeline, known.end.revision)
+        };
+        known.is_revision_reused |= known.target().histories(source).iter().any(continues_without_end);
         Some(known)
     }
 

@@ -255,3 +255,15 @@ fn only_the_times_that_a_believed_clock_has_blurred_are_restored_inexactly() {
     let healed = [Heal, Pass { ticks: 10, busy: 1 }, busy(20)];
     assert_true(ONE_UNIT, &[&wrong[..], &healed].concat());
 }
+
+/// A unit that last listed the store before the lost writes continues the old timeline, and then lists it only rarely.
+#[test]
+fn the_advised_restore_avoids_a_timeline_that_reaches_the_lost_revision_between_two_listings() {
+    let pass = |ticks, busy| Pass { ticks, busy };
+    let first_day = [pass(10, 1), idle(2), pass(2, 1), idle(20), idle(20), busy(45), pass(20, 5)];
+    let week = [MissWrites(1, 1), pass(20, 5), Days(7)];
+    let last_day = [pass(20, 1), pass(10, 5), pass(2, 1), pass(2, 5), pass(20, 5), busy(2), idle(2)];
+    let outage = [Store(Hangs), busy(2), Calm, busy(11)];
+    let faults = [&first_day[..], &week, &last_day, &outage, &[SetBack(7, 3), pass(0, 1), Calm]].concat();
+    assert_true(Deployment { keep: 4, window: 10 * MINUTE, ..THREE_UNITS }, &faults);
+}
