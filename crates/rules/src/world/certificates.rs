@@ -15,6 +15,8 @@ pub struct InstalledCertificates {
     pub trusted: Bundle,
     /// Those that signed the server's and the client's certificate.
     pub issuers: Bundle,
+    /// The same for each of the two. They differ during a change of CA.
+    pub issuers_of_each: Vec<Bundle>,
     /// The addresses that the server's certificate covers.
     pub addresses: BTreeSet<IpAddr>,
     /// When the first of the two certificates expires (Unix time, in seconds).
@@ -36,13 +38,14 @@ impl InstalledCertificates {
     pub fn read(authorities: &str, leaves: &[&str]) -> Option<InstalledCertificates> {
         let trusted = Bundle::parse(authorities).ok()?.sorted();
         let own = leaves.iter().map(|pem| Certificate::leaf(pem)).collect::<Option<Vec<_>>>()?;
-        let issuers = leaves.iter().map(|leaf| tls::issuers(leaf, &trusted));
+        let issuers = Vec::from_iter(leaves.iter().map(|leaf| tls::issuers(leaf, &trusted)));
         let earliest = |time: fn(&Certificate) -> i64| {
             own.iter().map(time).min().and_then(|time_s| u64::try_from(time_s).ok()).unwrap_or(0)
         };
         let chains = Vec::from_iter([Role::Server, Role::Shared].into_iter().zip(leaves.iter().copied()));
         Some(InstalledCertificates {
-            issuers: issuers.fold(Bundle::default(), |all, more| all.union(&more)).sorted(),
+            issuers: issuers.iter().fold(Bundle::default(), |all, more| all.union(more)).sorted(),
+            issuers_of_each: issuers,
             addresses: own
                 .first()
                 .map(|server| server.addresses.iter().copied().collect())
@@ -55,10 +58,13 @@ impl InstalledCertificates {
     }
 
     /// Whether nobody accepts them at this time: one of the two or an intermediate CA has expired, or no CA that signed
-    /// them is valid.
+    /// one of the two is valid.
     pub fn are_useless(&self, now_s: u64) -> bool {
-        let authorities = self.issuers.certificates();
-        let is_signed = authorities.is_empty() || authorities.iter().any(|one| one.is_valid(seconds(now_s)));
+        let has_valid_issuer = |issuers: &Bundle| {
+            let authorities = issuers.certificates();
+            authorities.is_empty() || authorities.iter().any(|one| one.is_valid(seconds(now_s)))
+        };
+        let is_signed = self.issuers_of_each.iter().all(has_valid_issuer);
         let is_chain_broken =
             self.days_left(now_s, |one| one.role == Role::Intermediate).is_some_and(|days| days < 0);
         self.not_after_s < now_s || !is_signed || is_chain_broken

@@ -252,6 +252,7 @@ pub fn ready(number: u32) -> World {
     w.host.tls.certificates = Some(InstalledCertificates {
         trusted: authority(),
         issuers: authority(),
+        issuers_of_each: vec![authority()],
         addresses: w.addresses.all.iter().filter_map(|address| address.parse().ok()).collect(),
         not_after_s: 2_000_000_000 + 300 * 86_400,
         due_s: 2_000_000_000 + 200 * 86_400,

@@ -213,6 +213,18 @@ mod slow {
         assert_eq!(play(start, &[growth, outage, after].concat(), 2800, None), Ok(()));
     }
 
+    /// The provider renews the client certificate under its new CA, and then denies one server's until the old CA has expired.
+    #[test]
+    fn a_server_certificate_whose_ca_has_expired_is_reported_beside_a_valid_client_certificate() {
+        use Op::*;
+        let manual = Start { kind: Kind::Manual, stretch: 1, ..alternating("relation", 8810241069343062102) };
+        let growth = [Rename, AwaitRenewal, Pack(3), AddUnit, AddUnit, RotateCa, AwaitRenewal, Pass(39)];
+        let changes = [Rename, Pack(0), Lead(1), Pass(12), AwaitRenewal, Fail(Outage::NoClients, 35), Rename];
+        let down = [AwaitRenewal, AwaitRenewal, AwaitRenewal, SwitchOff(2, 109), Pass(14)];
+        let ops = [&growth[..], &changes, &down, &[Fail(Outage::Denial, 96), Pass(37)]].concat();
+        assert_eq!(play(manual, &ops, 1800, None), Ok(()));
+    }
+
     #[test]
     fn a_requested_rotation_replaces_the_internal_ca_and_every_key() {
         use Op::*;
