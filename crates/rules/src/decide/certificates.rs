@@ -84,7 +84,10 @@ fn rejected(w: &World, authority: &str) -> Option<Reason> {
 /// With expired certificates members reach neither each other nor this charm, which looks like a lost quorum:
 /// only new certificates help.
 pub(crate) fn expired(w: &World) -> Option<Reason> {
-    let certificates = w.host.tls.certificates.as_ref().filter(|own| own.are_useless(w.now_s))?;
+    let certificates = w.host.tls.certificates.as_ref()?;
+    if !certificates.are_useless(w.now_s) && !certificates.is_either_without_valid_ca(w.now_s) {
+        return None;
+    }
     let has_expired = certificates.days_left(w.now_s, |_| true).is_some_and(|days| days < 0);
     let what = if has_expired { "have expired" } else { "are not valid yet" };
     let awaited = || format!("waiting for new ones from {}", w.authority.signer());

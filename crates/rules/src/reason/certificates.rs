@@ -52,7 +52,7 @@ reasons! {
         short: "This unit's certificates {what}, so nobody accepts them",
         next: "check its clock, and run the health action",
         help: "Other members and clients reject this unit, but its data is intact. The same applies to certificates \
-            that `are not valid yet`. The rest of the status says why the unit has no new certificates. Repair the \
+            that `are not valid yet`, or whose CA has expired. The rest of the status says why the unit has no new certificates. Repair the \
             certificate provider, or [switch to another CA](../how-to/certificates.md#switch-to-another-ca). etcd \
             will then recover automatically.";
     ClockBehind

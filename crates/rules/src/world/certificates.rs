@@ -58,20 +58,27 @@ impl InstalledCertificates {
     }
 
     /// Whether nobody accepts them at this time: one of the two or an intermediate CA has expired, or no CA that signed
-    /// one of the two is valid.
+    /// them is valid.
     pub fn are_useless(&self, now_s: u64) -> bool {
-        let has_valid_issuer = |issuers: &Bundle| {
-            let authorities = issuers.certificates();
-            authorities.is_empty() || authorities.iter().any(|one| one.is_valid(seconds(now_s)))
-        };
-        let is_signed = self.issuers_of_each.iter().all(has_valid_issuer);
+        let is_signed = !are_all_invalid(&self.issuers, now_s);
         let is_chain_broken =
             self.days_left(now_s, |one| one.role == Role::Intermediate).is_some_and(|days| days < 0);
         self.not_after_s < now_s || !is_signed || is_chain_broken
+    }
+
+    /// Whether one of the two has no valid CA at this time, even if the other has.
+    pub fn is_either_without_valid_ca(&self, now_s: u64) -> bool {
+        self.issuers_of_each.iter().any(|issuers| are_all_invalid(issuers, now_s))
     }
 
     /// Whole days until the first of the certificates that `counts` selects expires; negative if one has.
     pub fn days_left(&self, now_s: u64, counts: impl Fn(&CertificateLifetime) -> bool) -> Option<i64> {
         self.lifetimes.iter().filter(|one| counts(one)).map(|one| one.days_left(now_s)).min()
     }
+}
+
+/// Whether there are CAs, and none of them is valid at this time.
+fn are_all_invalid(issuers: &Bundle, now_s: u64) -> bool {
+    let authorities = issuers.certificates();
+    !authorities.is_empty() && !authorities.iter().any(|one| one.is_valid(seconds(now_s)))
 }
