@@ -25,10 +25,23 @@ fn a_planned_stop_resets_only_the_connections_from_other_machines() {
         model.wait_all_idle();
         stop_beside_watches(&model, action);
     }
-    // Only this unit's service writes to its directory, and the paused member can deliver nothing more.
-    let recorded = "etcd-backupctl get /srv/backups --key /last 2>/dev/null || true";
-    wait_until("the last write in the change log", || model.shell(UNIT, recorded) == "before-pause");
+    // The paused member can deliver nothing more.
+    await_recorded(&model, "before-pause");
     model.assert_no_hook_failed();
+}
+
+/// Waits until the key `/last` has this value in the unit's directory, to which only its own service writes.
+fn await_recorded(model: &Model, value: &str) {
+    let recorded = "etcd-backupctl get /srv/backups --key /last 2>/dev/null || true";
+    wait_until("the last write in the change log", || model.shell(UNIT, recorded) == value);
+}
+
+/// After a restart of its member, the backup service needs a moment to connect again.
+fn freeze_connected_backup_service(model: &Model, action: &str) {
+    let value = format!("connected-for-{action}");
+    model.etcdctl(UNIT, &format!("put /last {value}"));
+    await_recorded(model, &value);
+    model.shell(UNIT, &format!("kill -STOP {BACKUP_SERVICE}"));
 }
 
 /// Runs the action while another machine watches the member, and the backup service is too slow to end its own watch.
@@ -38,7 +51,7 @@ fn stop_beside_watches(model: &Model, action: &str) {
     open_watch(model, OTHER_UNIT, action);
     // The backup service too uses the machine's own address if the server's certificate lacks loopback.
     open_watch(model, UNIT, action);
-    model.shell(UNIT, &format!("kill -STOP {BACKUP_SERVICE}"));
+    freeze_connected_backup_service(model, action);
     model.etcdctl(UNIT, &format!("put /last before-{action}"));
 
     let own_address = address(model, UNIT);
