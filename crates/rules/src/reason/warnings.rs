@@ -215,8 +215,9 @@ reasons! {
         flags: ThreatensCluster,
         help: "The backup store has later revisions than the cluster, although there was no restore or quorum \
             recovery. The machines' disks or the etcd snap were probably reverted. Run the command in the status, \
-            and then [restore](../how-to/restore.md) if you need the lost writes more than those made since. \
-            Otherwise restart all clients, which may have cached the lost writes. The warning ends after a day.";
+            which names a revision or a time, and then [restore](../how-to/restore.md) if you need the lost writes \
+            more than those made since. Otherwise restart all clients, which may have cached the lost writes. The \
+            warning ends after a day.";
     Backups { trouble: BackupTrouble }
         Active: "backups: {trouble}",
         short_from: trouble.short().prefixed("backups: "),
