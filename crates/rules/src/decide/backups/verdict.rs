@@ -21,6 +21,11 @@ pub fn is_awaited(w: &World, reason: &Reason) -> bool {
     if !serves || w.host.server.holds_restart_lock {
         return false;
     }
+    // After a restore, the service has no member until the next hook gives it the new cluster's ID.
+    let cluster = w.own_status().map(|own| own.cluster);
+    if service.settings.as_ref().is_some_and(|settings| Some(settings.cluster) != cluster) {
+        return false;
+    }
     // The hook before this one may have started the service, and ended with a status for which it did not wait.
     // A service without a report may wait for its share instead, and must not hold up every hook.
     let is_young = service.report.is_some() && service.state.up_s.is_some_and(|up_s| up_s < REPORT_TIMEOUT_S);
@@ -36,6 +41,8 @@ pub fn is_given(report: &BackupReport) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::ClusterId;
+
     use super::*;
     use crate::decide::backups::note;
     use crate::decide::backups::tests::running;
@@ -91,6 +98,13 @@ mod tests {
         service(&mut w).state.up_s = Some(0);
         assert!(is_awaited(&w, &healthy(3)), "the previous hook has just started the service");
         service(&mut w).report = None;
+        assert!(!is_awaited(&w, &healthy(3)));
+    }
+
+    #[test]
+    fn a_restore_does_not_wait_for_a_service_that_expects_the_replaced_cluster() {
+        let mut w = started();
+        service(&mut w).settings.as_mut().unwrap().cluster = ClusterId(0xdead);
         assert!(!is_awaited(&w, &healthy(3)));
     }
 
