@@ -106,9 +106,11 @@ fn full_backups(mib: u64) -> [Vec<String>; 2] {
     let backups = [(); 3].map(|()| (action(&["create-backup"]), by_hand(BACK_UP)));
     let id = model.run_action(UNIT, &["list-backups"])["output"].to_string();
     let id = format!("backup-id={}", id.split("    backup ").nth(1).unwrap().split(' ').next().unwrap());
-    let charm = restore(&model, &[&id]);
-    clear(&model);
-    let restores = [(charm, by_hand(RESTORE))];
+    let restores = [(); 3].map(|()| {
+        let charm = restore(&model, &[&id]);
+        clear(&model);
+        (charm, by_hand(RESTORE))
+    });
     [
         with_memory(row(&format!("full backup, {mib} MiB"), "s", &backups), peak_mib),
         row(&format!("restore by id, {mib} MiB"), "s", &restores),
