@@ -591,8 +591,9 @@ retry-change:
 remove-old-data:
   description: |
     Delete old data from this unit: the copies kept when its member was removed, restored, replaced or moved, the
-    snapshots saved before upgrades, and files left behind by an interrupted restore or move. Without `confirm=true`,
-    the action only lists this data. It runs only while the cluster has a quorum.
+    snapshots saved before upgrades, and files left behind by an interrupted restore or move. It also deletes a built-in
+    backup store that was replaced or turned off, and other applications' backups and copies in that store's directory.
+    Without `confirm=true`, the action only lists this data. It runs only while the cluster has a quorum.
   params:
     confirm:
       type: boolean

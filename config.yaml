@@ -174,14 +174,15 @@ options:
       How etcd automatically discards old revisions of keys: `periodic` (by age) or `revision` (by number of revisions).
       If empty, it is `periodic`. You must set the mode if `auto_compaction_retention` is a plain number of 1000 or
       more, which could mean hours or revisions. If this option and `auto_compaction_retention` are both empty, etcd
-      does not compact automatically. Leave both empty for Kubernetes, which does its own compaction.
+      keeps 24 hours of history, or all history in a cluster that began before version 0.12.0 of the charm. Leave both
+      empty for Kubernetes, which does its own compaction. `off` or `none` keeps all history.
   auto_compaction_retention:
     type: string
     default: ""
     description: |
       How much history automatic compaction keeps. In `periodic` mode, this is a duration such as `30m`, `1h30m` or
       `7d`, or a plain number of hours. In `revision` mode, it is a number of revisions, such as `10000`. `1m` means one
-      minute. etcd discards older history permanently, and clients that watch from it must reload.
+      minute, and `0` keeps all history. etcd discards older history permanently, and clients that watch from it must reload.
   defrag_window:
     type: string
     default: ""
@@ -261,9 +262,13 @@ options:
       A directory to use as the backup store. It must exist on every unit, and can be on a mounted network share or on a
       second disk. With a second disk, each unit keeps its own separate backups.
 
-      Configure only one backup store: this option, the `s3-credentials` endpoint, or the `azure-storage-credentials`
-      endpoint. Without a backup store, no backups are taken. If you remove the store, its backups stay and the status
-      warns for a day, but the time without a store may never be restorable.
+      `local` selects the built-in store on each unit's root disk, and `none` turns it off; its backups are deleted a
+      week later. Neither value affects a related store. If the option is empty, a cluster that began with version
+      0.12.0 of the charm or later uses the built-in store until another store has replaced it.
+
+      Configure only one other backup store: a directory, the `s3-credentials` endpoint, or the
+      `azure-storage-credentials` endpoint. If you remove that store, its backups stay. Unless the built-in store then
+      resumes, the status warns for a day, and the time without a store may never be restorable.
   backup_schedule:
     type: string
     default: "0/6:00"

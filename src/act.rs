@@ -136,7 +136,9 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::StartBackupService(settings) => {
             Ok(backups::start(settings, world.host.daemons.backups.as_ref()).await?)
         }
-        Step::RemoveBackupService => Ok(backups::remove(!world.event.is_leaving()).await?),
+        Step::RemoveBackupService { may_be_mistake } => Ok(backups::remove(*may_be_mistake).await?),
+        Step::NoteBuiltInStore(record) => Ok(StateFile::BuiltInStore.write_record(record)?),
+        Step::DeleteBuiltInStore(folder) => Ok(backups::delete_built_in(folder)?),
         Step::DropWaitingLog => Ok(backups::drop_waiting_log()?),
         Step::StartMonitor(unit) => Ok(host::MONITOR.start(unit, unit, || Ok(())).await?),
         Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS, || Ok(())).await?),

@@ -39,6 +39,7 @@ mod upgrade;
 mod usage;
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use etcd_charm_backups::built_in::lock;
 use etcd_charm_ports::juju::{Context, Tools};
 use etcd_charm_rules::decide::data::ownership;
 use etcd_charm_rules::decide::disasters::manual_restore;
@@ -123,6 +124,15 @@ impl Action {
         }
     }
 
+    /// Whether the action needs the backup store's history to stay while it runs.
+    fn reads_store(&self) -> bool {
+        use Action::*;
+        matches!(
+            self,
+            Checkup | ListBackups(_) | ListChanges(_) | Restore(_) | RestoreKeys(_) | VerifyBackup(_)
+        )
+    }
+
     async fn perform(self, call: Call<'_>) -> Result<Report> {
         if self.follows() != Follows::Nothing {
             remembered::forget()?;
@@ -137,6 +147,10 @@ impl Action {
             self.refuse_foreign_etcd(world)?;
         }
         let action = self.with_parameters(call.tools).await?;
+        let _reading = match observed.host().ok().and_then(backups::settings) {
+            Some(settings) if action.reads_store() => lock::for_reading(settings).await,
+            _ => None,
+        };
         let description = logging::describe(call.name, &action);
         let work = Box::pin(action.dispatch(call, observed));
         let Some(description) = description else { return work.await };
@@ -182,7 +196,7 @@ impl Action {
             }
             Action::Health => Box::pin(health::run(call, observed)).await,
             Action::Install => install::run(observed.seen()?, tools).await,
-            Action::ListBackups(given) => backups::list::run(observed.host()?, &given, tools).await,
+            Action::ListBackups(given) => backups::list::run(call, &observed, &given).await,
             Action::ListChanges(given) => list_changes::run(observed.world()?, &given, tools).await,
             Action::ListClients => Ok(clients::list(observed.world()?).await),
             Action::Maintain => Box::pin(maintain::run(observed.seen()?, tools)).await,
@@ -213,7 +227,9 @@ impl Action {
                 upgrade::run(call, &call.on_leader(observed, "upgrade all units", "", given.check)?, &given)
                     .await
             }
-            Action::VerifyBackup(given) => backups::verify(observed.host()?, &given, tools).await,
+            Action::VerifyBackup(given) => {
+                backups::verify(observed.host()?, &context.unit, &given, tools).await
+            }
         }
     }
 

@@ -8,12 +8,12 @@ use anyhow::{Context as _, Result};
 use etcd_charm_ports::clock;
 use etcd_charm_ports::host::{self, directory, files, record};
 use etcd_charm_ports::paths::backups::{
-    LOOK_AGAIN, MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, TOOL, WAITING, WORK,
+    BUILT_IN, LOOK_AGAIN, MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, TOOL, WAITING, WORK,
 };
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::backups::{
-    BackupReport, BackupService, Location, REPORT_TIMEOUT_S, Settings, StoreCheck, StoreFailure,
+    BackupReport, BackupService, REPORT_TIMEOUT_S, Settings, StoreCheck, StoreFailure,
 };
 
 use crate::observe;
@@ -49,11 +49,13 @@ pub(crate) async fn recheck_refused_store() {
 
 /// Starts the backup service with these settings, and hands it any log that has waited for a store.
 pub(super) async fn start(settings: &Settings, running: Option<&BackupService>) -> Result<()> {
-    let share = match &settings.location {
-        Location::Directory(path) => Some(path.as_str()),
-        Location::Bucket(_) | Location::Container(_) => None,
-    };
     let prepare = || {
+        if settings.location.is_built_in() {
+            files::make_dir(BUILT_IN, 0o700).with_context(|| format!("cannot create {BUILT_IN}"))?;
+        } else if running.is_some_and(BackupService::uses_built_in) {
+            // Each unit's timeline belongs to its own built-in store, so the service begins anew in the next store.
+            directory::remove_if_exists(WORK).with_context(|| format!("cannot remove {WORK}"))?;
+        }
         files::make_dir(WORK, 0o700).with_context(|| format!("cannot create {WORK}"))?;
         move_log(WAITING, WORK)?;
         drop_waiting_log()?;
@@ -66,7 +68,7 @@ pub(super) async fn start(settings: &Settings, running: Option<&BackupService>) 
         record::write(SETTINGS, settings)
     };
     // The trial run uses a unit file without the directory: a share that hangs would hold up the hook.
-    host::BACKUPS.start(&unit(share), &unit(None), prepare).await?;
+    host::BACKUPS.start(&unit(settings.location.directory()), &unit(None), prepare).await?;
     if running.is_none_or(|service| service.will_check_store(settings)) {
         await_backup_report(|report| report.store_check != StoreCheck::Pending).await;
     }
@@ -111,19 +113,21 @@ fn unit(directory: Option<&str>) -> String {
         .replace("{writable}", &writable)
 }
 
-/// Removes the backup service, and first of all its settings, which have the keys. If the unit stays, it notes the
-/// time for its status, and keeps log that has not reached the store for the next store.
-pub(super) async fn remove(unit_stays: bool) -> Result<()> {
+/// Removes the backup service, and first of all its settings, which have the keys. If that may be a mistake, it
+/// notes the time for the unit's status, and keeps log that has not reached the store for the next store.
+pub(super) async fn remove(may_be_mistake: bool) -> Result<()> {
     record::remove(SETTINGS)?;
     // Removing the service frees disk space, so a full disk must not prevent that.
-    if unit_stays && let Err(error) = StateFile::BackupsStopped.write_record(&clock::now_s()) {
+    let stopped = StateFile::BackupsStopped;
+    let noted = if may_be_mistake { stopped.write_record(&clock::now_s()) } else { stopped.remove() };
+    if let Err(error) = noted {
         tracing::warn!(%error, "cannot record that the backups have stopped");
     }
     if let Err(error) = files::remove_if_exists(TOOL) {
         tracing::warn!(%error, "cannot remove {TOOL}");
     }
     let keep = || {
-        let waits = unit_stays && !files::list(Path::new(WORK).join(SPOOL))?.is_empty();
+        let waits = may_be_mistake && !files::list(Path::new(WORK).join(SPOOL))?.is_empty();
         if waits { move_log(WORK, WAITING) } else { Ok(()) }
     };
     host::BACKUPS.remove(REPORTS, keep).await
@@ -145,4 +149,9 @@ fn move_log(from: &str, to: &str) -> Result<()> {
 
 pub(super) fn drop_waiting_log() -> Result<()> {
     directory::remove_if_exists(WAITING).with_context(|| format!("cannot remove {WAITING}"))
+}
+
+pub(super) fn delete_built_in(folder: &str) -> Result<()> {
+    let path = Path::new(BUILT_IN).join(folder);
+    directory::remove_if_exists(&path).with_context(|| format!("cannot remove {}", path.display()))
 }

@@ -22,12 +22,14 @@ pub(crate) const USAGE_TIMEOUT: Duration = Duration::from_secs(30);
 const RECORDING: Duration = Duration::from_secs(40);
 
 /// Waits until the change log, if there is one, has this revision, which is about to be compacted. Returns false if
-/// that is not confirmed in time.
+/// that is not confirmed in time. A paused store is not waited for.
 pub(crate) async fn await_recording(revision: i64, show_wait: impl AsyncFnOnce()) -> bool {
     let Ok(settings) = record::read::<Settings>(SETTINGS) else { return false };
-    let is_recorded =
-        || state_file::read(Path::new(WORK)).position.is_some_and(|(_, tip)| tip.revision >= revision);
-    if !settings.is_some_and(|settings| settings.has_log()) || is_recorded() {
+    let may_compact = || {
+        let saved = state_file::read(Path::new(WORK));
+        saved.is_paused() || saved.position.is_some_and(|(_, tip)| tip.revision >= revision)
+    };
+    if !settings.is_some_and(|settings| settings.has_log()) || may_compact() {
         return true;
     }
     show_wait().await;
@@ -35,7 +37,7 @@ pub(crate) async fn await_recording(revision: i64, show_wait: impl AsyncFnOnce()
     while since.elapsed() < RECORDING {
         tell_service();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        if is_recorded() {
+        if may_compact() {
             return true;
         }
     }

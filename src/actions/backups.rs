@@ -1,13 +1,14 @@
 //! What all actions on the backup store share, and `verify-backup`, which runs the backup service's drill on request.
 
 mod create;
+pub(super) mod elsewhere;
 pub(super) mod list;
 
 use std::path::Path;
 
 use anyhow::{Context as _, Error, Result, ensure};
 use etcd_charm_backups::backup::drill;
-use etcd_charm_backups::backup::full::Taker;
+use etcd_charm_backups::backup::full::{Shortcuts, Taker};
 use etcd_charm_backups::format::codec::Keys;
 use etcd_charm_backups::front::Front;
 use etcd_charm_backups::member;
@@ -18,8 +19,9 @@ use etcd_charm_backups::store::{Retries, Store};
 use etcd_charm_ports::etcd::Client;
 use etcd_charm_ports::host;
 use etcd_charm_ports::host::directory::ScratchDir;
-use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::paths::{COMMON, backups};
+use etcd_charm_rules::decide::backups::built_in::enabling_command;
 use etcd_charm_rules::options::KeyPlace;
 use etcd_charm_rules::world::Host;
 use etcd_charm_rules::world::backups::{PrivateKeys, Settings};
@@ -31,9 +33,14 @@ use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
 use crate::act::tell_service;
 
-/// The remedy for a unit that has no store.
-pub(super) const NO_STORE: &str =
-    "relate s3-credentials or azure-storage-credentials, or set backup_directory";
+/// The error for a unit that has no store, with its remedy.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "this unit has no backup store; relate s3-credentials or azure-storage-credentials, or turn on the built-in \
+     store: {}",
+    enabling_command(_0)
+)]
+pub(super) struct NoStore(pub UnitName);
 
 pub(super) fn settings(host: &Host) -> Option<&Settings> {
     host.daemons.backups.as_ref()?.settings.as_ref()
@@ -46,22 +53,20 @@ pub(super) struct Opened<'a> {
 }
 
 impl Opened<'_> {
-    pub fn of(host: &Host) -> Result<Opened<'_>> {
+    pub fn of<'a>(host: &'a Host, unit: &UnitName) -> Result<Opened<'a>> {
         let retries = Retries::for_command(Front::Charm, |notice| {
             tokio::spawn(async move { Tools::default().progress(&notice).await });
         });
-        Opened::with_retries(host, retries)
+        Opened::with_retries(host, unit, retries)
     }
 
     /// Opens the store for an action that must report an unreachable store before `juju run` stops waiting.
-    pub fn for_report(host: &Host) -> Result<Opened<'_>> {
-        Opened::with_retries(host, Retries::Report)
+    pub fn for_report<'a>(host: &'a Host, unit: &UnitName) -> Result<Opened<'a>> {
+        Opened::with_retries(host, unit, Retries::Report)
     }
 
-    fn with_retries(host: &Host, retries: Retries) -> Result<Opened<'_>> {
-        let settings = settings(host).with_context(|| {
-            format!("this unit has no backup store; {NO_STORE}, and check the unit's status")
-        })?;
+    fn with_retries<'a>(host: &'a Host, unit: &UnitName, retries: Retries) -> Result<Opened<'a>> {
+        let settings = settings(host).ok_or_else(|| NoStore(unit.clone()))?;
         Ok(Opened { settings, store: Store::with_retries(&settings.location, &settings.proxies, retries)? })
     }
 
@@ -88,7 +93,7 @@ impl Opened<'_> {
             progress,
             accepts_loss: false,
             applies_retention: false,
-            compaction: None,
+            shortcuts: Shortcuts::default(),
         }
     }
 
@@ -143,9 +148,14 @@ pub(crate) struct Verify {
     identity: String,
 }
 
-pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> Result<Report> {
+pub(super) async fn verify(
+    host: &Host,
+    unit: &UnitName,
+    parameters: &Verify,
+    tools: &Tools,
+) -> Result<Report> {
     check_era(host)?;
-    let opened = Opened::of(host)?;
+    let opened = Opened::of(host, unit)?;
     let scratch_dir = scratch_dir()?;
     let progress = Progress::default();
     let chosen = backup_id(&parameters.backup_id)?;

@@ -12,7 +12,6 @@ use etcd_charm_backups::format::codec::Keys;
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::decide::reports::checkup::{self, Check, Kubernetes, Measured, MissingKey, Stored};
-use etcd_charm_rules::world::backups::Location;
 use etcd_charm_rules::world::comparison::Verdict;
 use etcd_charm_rules::world::{Reading, World};
 
@@ -37,10 +36,11 @@ const USAGE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
     let tools = call.tools;
     let data = world.host.disk.place.data.clone();
-    let store = super::backups::settings(&world.host).map(|settings| settings.location.clone());
+    let store = super::backups::settings(&world.host).and_then(|settings| settings.location.directory());
+    let store = store.map(str::to_owned);
     let is_shared = move || match store {
-        Some(Location::Directory(path)) => Ok(SHARED.contains(&(rustix::fs::statfs(path)?.f_type as u32))),
-        Some(Location::Bucket(_) | Location::Container(_)) | None => Ok(false),
+        Some(path) => Ok(SHARED.contains(&(rustix::fs::statfs(path)?.f_type as u32))),
+        None => Ok(false),
     };
     // The disk is timed before the comparison loads it, and the comparison leaves the database cached for the scan.
     let members = async {
@@ -111,7 +111,7 @@ async fn look_again(call: Call<'_>) -> Result<World> {
 
 /// Counts all of this application's objects that hold data. Damaged and unfinished ones give it away too.
 async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
-    let Opened { settings, store } = Opened::for_report(&world.host)?;
+    let Opened { settings, store } = Opened::for_report(&world.host, &world.unit)?;
     ensure!(!settings.recipients.is_empty(), "backups are not encrypted");
     tools.progress("looking for unencrypted objects in the backup store").await;
     let listing = tokio::time::timeout(LISTING, listing::source(&store, &settings.source, Depth::All));
@@ -127,7 +127,7 @@ async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
 }
 
 async fn missing_keys(world: &World) -> Result<Vec<MissingKey>> {
-    let Opened { settings, store } = Opened::for_report(&world.host)?;
+    let Opened { settings, store } = Opened::for_report(&world.host, &world.unit)?;
     let given = settings.keys_for_action().context("the backup service has no private key")?;
     let private_keys = Keys::load(Some(&given)).context("backup_identity")?;
     let reading = tokio::time::timeout(LISTING, async {

@@ -41,7 +41,7 @@ pub(super) async fn run(call: Call<'_>, mut observed: Observed) -> Result<Report
         clients.section.join(measured).join(known_world.map(details::of_world).unwrap_or_default());
     section.results.insert("access.by-role".to_owned(), details::by_role(known_world));
     if !matches!(look.etcd.membership, Membership::NobodyToAsk) {
-        section = section.join(details::of_machine(&look).await);
+        section = section.join(details::of_machine(&look, &call.context.unit).await);
         section.results.extend(cluster_results(&answers, &look, verdict.is_none()));
     }
 

@@ -1,22 +1,26 @@
 //! `list-changes`: gives [`list_changes`] this unit's backup store, and words its errors for Juju.
 
-use anyhow::{Error, Result, anyhow};
+use anyhow::{Result, anyhow};
+use etcd_charm_backups::catalog::Source;
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::log_reader::Reader;
 use etcd_charm_backups::time::Timestamp;
 use etcd_charm_backups::undo::command::Commands;
 use etcd_charm_backups::undo::detect::log_range::NoLog;
 use etcd_charm_backups::undo::keys::selection::Selection;
-use etcd_charm_backups::undo::list_changes::{self, Query};
+use etcd_charm_backups::undo::list_changes::{self, Listing, Query};
 use etcd_charm_ports::clock;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
+use super::backups::elsewhere::{self, Holders, Lack, Request};
 use super::backups::{Opened, scratch_dir};
 use super::report::Report;
 use super::restore::stored::StoredState;
 use super::snapshot::target::telling;
+
+const NAME: &str = "list-changes";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -41,20 +45,27 @@ pub(super) fn selection(prefix: &str, namespace: &str, key: &str) -> Result<Sele
     Selection::parse(prefix, namespace, key).map_err(|error| anyhow!("{}: {error}", error.parameter()))
 }
 
-fn with_advice(error: Error) -> Error {
-    match error.downcast_ref() {
-        Some(NoLog::NoBackups) => anyhow!("{error}; run the health action to see why"),
-        Some(NoLog::OfPeriod(_)) => anyhow!("{error} See the list-backups and health actions"),
-        None => error,
-    }
-}
-
 pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
     let selection = selection(&given.prefix, &given.namespace, &given.key)?;
     let now = Timestamp::from_millis(clock::now_ms());
     let query = Query::parse(selection, &given.since, &given.until, now)
         .map_err(|error| anyhow!("{}: {error}", error.parameter()))?;
-    let opened = Opened::of(&world.host)?;
+    let asked = Request { world, source: &given.source, words: elsewhere::repeated(given) };
+    let error = match list(&asked, given, &query, tools).await {
+        Ok(listing) => return Ok(Report::of(listing.into_results())),
+        Err(error) => error,
+    };
+    let advice = match error.downcast_ref() {
+        Some(NoLog::NoBackups) => "; run the health action to see why",
+        Some(NoLog::OfPeriod(_)) => " See the list-backups and health actions",
+        None => "",
+    };
+    Err(asked.advise_undo(NAME, error, advice).await)
+}
+
+async fn list(asked: &Request<'_>, given: &Parameters, query: &Query, tools: &Tools) -> Result<Listing> {
+    let world = asked.world;
+    let opened = Opened::of(&world.host, &world.unit)?;
     let progress = Progress::default();
     let keys = opened.keys(&given.identity, tools).await?;
     let commands =
@@ -70,8 +81,26 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
             scratch_dir: scratch_dir.path(),
             progress: &progress,
         };
-        list_changes::run(reader, &source, living.map(|it| it.revision), &query, &commands).await
+        let mut listing =
+            list_changes::run(reader, &source, living.map(|it| it.revision), query, &commands).await?;
+        let line = other_units(asked, &source, query, &listing);
+        listing.lines.extend(line);
+        Ok(listing)
     };
-    let listing = telling(Box::pin(reading), &progress, tools).await.map_err(with_advice)?;
-    Ok(Report::of(listing.into_results()))
+    telling(Box::pin(reading), &progress, tools).await
+}
+
+/// The sentence about the units whose own stores may have a part of the period that this unit's lacks.
+fn other_units(asked: &Request<'_>, source: &Source, query: &Query, listing: &Listing) -> Option<String> {
+    let begins_late = source.fulls().all(|full| full.id.at > *query.period.start());
+    let lack = if listing.has_hole || elsewhere::was_paused() {
+        Lack::Later
+    } else if begins_late {
+        Lack::Beginning
+    } else {
+        return None;
+    };
+    let holders = Holders::of(asked.world, source, lack)?;
+    let command = holders.command(NAME, asked.words.as_ref()?);
+    Some(format!("This unit's log lacks part of the period; {}: {command}", holders.may_have("more changes")))
 }

@@ -62,7 +62,9 @@ pub(super) async fn run(seen: &Seen, tools: &Tools) -> Result<Report> {
             report.failure.get_or_insert_with(|| advice.clone());
         }
         report.results.insert("advice".to_owned(), advice);
-    } else if !look.host.compacts() && matches!(checkup::kubernetes(world).await, Ok(Kubernetes::Absent)) {
+    } else if !world.has_chosen_compaction()
+        && matches!(checkup::kubernetes(world).await, Ok(Kubernetes::Absent))
+    {
         let advice =
             "the database will fill up again unless a client compacts it: set auto_compaction_retention=1h";
         report.results.insert("advice".to_owned(), advice.to_owned());

@@ -1,12 +1,13 @@
 //! `remove-old-data`: deletes the copies that were set aside when a member was removed, restored, replaced or
-//! moved. Never without the operator's consent, and only while a quorum serves the current data.
+//! moved, and unused backups in the built-in store's directory. Never without the operator's consent, and only while a quorum serves the current data.
 
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::etcd::Version;
 use etcd_charm_ports::host::directory;
-use etcd_charm_rules::world::Membership;
+use etcd_charm_rules::decide::backups::built_in;
+use etcd_charm_rules::world::{KeptCopy, Membership};
 use serde::{Deserialize, Serialize};
 
 use super::call::Observed;
@@ -21,8 +22,15 @@ pub(crate) struct Parameters {
 pub(super) async fn run(observed: &Observed, parameters: &Parameters) -> Result<Report> {
     let mut look = observed.local().await?;
     // The copies may be what keeps this unit's member from starting or joining, so the other members are asked.
-    if !look.host.disk.kept.copies.is_empty() && !matches!(look.etcd.membership, Membership::Confirmed(_)) {
+    let has_folders = look.host.daemons.built_in.folders.is_some();
+    let may_have_copies = has_folders || !look.host.disk.kept.copies.is_empty();
+    if may_have_copies && !matches!(look.etcd.membership, Membership::Confirmed(_)) {
         look = Local::from(observed.world()?);
+    }
+    // Without Juju, nothing says which backups are this application's.
+    for path in observed.world().map(built_in::unused_paths).unwrap_or_default() {
+        let bytes = directory::size(&path).with_context(|| format!("cannot read {path}"))?;
+        look.host.disk.kept.copies.push(KeptCopy { path, bytes, is_near: false });
     }
     remove(&look, parameters)
 }
@@ -70,7 +78,7 @@ fn why_needed(look: &Local) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use etcd_charm_rules::decide::rig::worlds::{settled, three};
-    use etcd_charm_rules::world::{Kept, KeptCopy};
+    use etcd_charm_rules::world::Kept;
 
     use super::*;
 

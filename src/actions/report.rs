@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use etcd_charm_ports::host::files;
+pub(super) use etcd_charm_ports::paths::OPERATOR_HOME as HOME;
 
 /// Results with dotted keys, as `action-set` takes them.
 pub type Results = BTreeMap<String, String>;
@@ -22,19 +23,27 @@ pub struct Report {
     pub failure: Option<String>,
 }
 
+/// A refusal with the commands that get around it, which become the result `next`.
+#[derive(Debug, thiserror::Error)]
+#[error("{why}")]
+pub(super) struct WithNext {
+    pub why: String,
+    pub next: String,
+}
+
 impl Report {
     pub(super) fn of(results: Results) -> Report {
         Report { results, failure: None }
     }
 
     /// What was done, and how it ended.
-    pub(super) fn ended(results: Results, outcome: Result<()>) -> Report {
+    pub(super) fn ended(mut results: Results, outcome: Result<()>) -> Report {
+        if let Some(WithNext { next, .. }) = outcome.as_ref().err().and_then(|error| error.downcast_ref()) {
+            results.insert("next".to_owned(), next.clone());
+        }
         Report { results, failure: outcome.err().map(|error| format!("{error:#}")) }
     }
 }
-
-/// Where files for operators go, since `juju scp` starts there.
-pub(super) const HOME: &str = "/home/ubuntu";
 
 /// A path in which `~` stands for [`HOME`], as it does for `juju ssh` and `juju scp`.
 pub(super) fn expanded(path: &str) -> String {

@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use self::attached::{Attached, Origin};
 use self::preflight::{Preflight, Prepared};
 use self::stored::StoredState;
+use super::backups::elsewhere::{self, Request};
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{HOME, Report, Results, expanded, grouped, target};
@@ -42,7 +43,7 @@ use crate::{act, observe, reconcile};
 /// A cluster that has just confirmed its quorum accepts the fence within this time, even through an election.
 const FENCING: Duration = Duration::from_secs(15);
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Parameters {
     check: bool,
@@ -69,7 +70,8 @@ impl Parameters {
     /// An operator who gives a file or a backup as `target` expects that to be restored.
     async fn check_target(&self, world: &World) -> Result<()> {
         let path = PathBuf::from(expanded(&self.target));
-        let directory = world.options.as_ref().ok().and_then(|options| options.backups.directory.as_deref());
+        let directory =
+            super::backups::settings(&world.host).and_then(|settings| settings.location.directory());
         let restores_attached_file = !self.stored_state.is_given()?;
         let mistake = if target_check::names_file(&path) {
             "names a file, but it is"
@@ -81,7 +83,7 @@ impl Parameters {
         } else {
             return Ok(());
         };
-        let instead = subject::backups_in_store(&world.host).await.map(|advice| format!("; {advice}"));
+        let instead = subject::backups_in_store(world).await.map(|advice| format!("; {advice}"));
         bail!(
             "nothing was changed: target {mistake} the directory in which skip-backup=false saves the \
              current data; to restore a file, run juju attach-resource {} snapshot=FILE.gz, then run restore without \
@@ -89,6 +91,22 @@ impl Parameters {
             world.unit.application(),
             instead.unwrap_or_default()
         )
+    }
+
+    /// Unpacks or rebuilds the data. If this unit's backup store lacks it, the error says which units may have it.
+    async fn unpack(&self, origin: Origin<'_>, world: &World, tools: &Tools) -> Result<Attached> {
+        let request = Request { world, source: &self.stored_state.source, words: elsewhere::repeated(self) };
+        if self.stored_state.is_latest() {
+            let pinned = |revision| {
+                let stored_state = self.stored_state.of_this_cluster(revision);
+                elsewhere::repeated(&Parameters { stored_state, ..self.clone() })
+            };
+            request.refuse_paused_latest(pinned).await?;
+        }
+        match Attached::unpack(origin, world, self.check, tools).await {
+            Ok(attached) => Ok(attached),
+            Err(error) => Err(request.advise_restore(error).await),
+        }
     }
 
     /// The warnings about parameters that have no effect.
@@ -123,7 +141,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
         bail!(why);
     }
     let target = place_for_old_data(&world, parameters).await?;
-    let attached = Attached::unpack(origin, &world, false, tools).await?;
+    let attached = parameters.unpack(origin, &world, tools).await?;
     let Preflight { mut results, mut warnings, prepared, clients, summary } =
         preflight::run(&world, &attached, tools).await;
     let Prepared { plan, data, token, admitted, .. } = match prepared {

@@ -22,12 +22,13 @@ use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::backups::{Opened, scratch_dir};
+use super::backups::{Opened, elsewhere, scratch_dir};
 use super::report::{Report, Results};
 use super::restore::stored::{Provenance, StoredState};
 use super::snapshot::target::telling;
 use super::{compact, list_changes};
 
+const NAME: &str = "restore-keys";
 /// The time limit for one request to etcd, which has a batch of keys.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -107,7 +108,11 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         "edits=true needs through=, the last revision of the mistake; use the list-changes action to find \
          that revision"
     );
-    let opened = Opened::of(&world.host)?;
+    let asked = elsewhere::Request { world, source: &stored_state.source, words: elsewhere::repeated(given) };
+    let opened = match Opened::of(&world.host, &world.unit) {
+        Ok(opened) => opened,
+        Err(error) => return Err(asked.advise_undo(NAME, error, "").await),
+    };
     let client = opened.client().await?.with_timeout(PATIENCE);
     let begun = client.confirm_quorum().await.context("nothing was changed")?;
     let scratch = scratch_dir()?;
@@ -116,7 +121,12 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     let work = async {
         progress.say("listing the change log");
         let rebuilt = stored_state.rebuild_keys(world, &selection, scratch.path(), &progress, tools).await;
-        let mut provenance = rebuilt.context("nothing was changed")?;
+        let mut provenance = match rebuilt {
+            Ok(provenance) => provenance,
+            Err(error) => {
+                return Err(asked.advise_undo(NAME, error, "").await.context("nothing was changed"));
+            }
+        };
         let revision = provenance.plan.revision;
         let is_own_log = provenance.living.is_some();
         results.insert("source-revision".to_owned(), revision.to_string());

@@ -1,12 +1,13 @@
 //! The charm's own services on this machine. Whatever of them cannot be read counts as outdated, and is set up
 //! again: they never fail a hook.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
 use etcd_charm_backups::format::codec::read_key_file;
-use etcd_charm_ports::host::{self, record};
-use etcd_charm_ports::paths::backups::{REPORT, REPORTS, SETTINGS, WAITING};
+use etcd_charm_ports::host::{self, files, record};
+use etcd_charm_ports::paths::backups::{BUILT_IN, REPORT, REPORTS, SETTINGS, WAITING};
 use etcd_charm_rules::options::{KeyPlace, Options};
 use etcd_charm_rules::world::MonitorService;
 use etcd_charm_rules::world::backups::{BackupReport, BackupService};
@@ -46,6 +47,16 @@ pub(crate) async fn key_file_at(path: &str) -> KeyFile {
 
 pub(crate) fn backup_report() -> Option<BackupReport> {
     record::read(&format!("{REPORTS}/{REPORT}")).ok().flatten()
+}
+
+/// The folders in the built-in store's directory; `None` if that is missing or cannot be read.
+pub(super) fn built_in_folders() -> Option<Vec<String>> {
+    if !Path::new(BUILT_IN).is_dir() {
+        return None;
+    }
+    let mut names = files::list(BUILT_IN).ok()?;
+    names.retain(|name| name != "lost+found" && Path::new(BUILT_IN).join(name).is_dir());
+    Some(names)
 }
 
 /// Since when log has waited for the next store (Unix time, in seconds); `None` if no log waits.

@@ -21,6 +21,7 @@ use etcd_charm_rules::state::recovery::Recovery;
 use etcd_charm_rules::state::restore::Journal;
 use etcd_charm_rules::state::snapd_options::SnapdRecord;
 use etcd_charm_rules::state::upgrade::{PendingUpgrade, RefusedUpgrade};
+use etcd_charm_rules::world::built_in::BuiltInStore;
 use etcd_charm_rules::world::{
     Checks, ConfigFile, Credentials, Daemons, Data, DataPlace, Disk, Host, InstalledCertificates, Lifetime,
     OwnMember, Owner, Place, PortTrust, Reading, Releases, RestartDue, Server, SnapdSays, Software, Tls,
@@ -104,6 +105,10 @@ pub(super) async fn look() -> Result<Host> {
         member,
         daemons: Daemons {
             backups: daemons::backups().await?,
+            built_in: BuiltInStore {
+                folders: daemons::built_in_folders(),
+                record: private(StateFile::BuiltInStore)?.unwrap_or_default(),
+            },
             key_file: None,
             waiting_log_s: daemons::waiting_log_s(),
             backups_stopped_s: private(StateFile::BackupsStopped)?,

@@ -13,7 +13,7 @@ use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::{Context, Tools};
 use etcd_charm_rules::decide::reports::monitoring;
 use etcd_charm_rules::decide::{self, steady};
-use etcd_charm_rules::reason::{Flag, Reason};
+use etcd_charm_rules::reason::{Flag, Reason, Warning};
 use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::backups::Settings;
 use serde::{Deserialize, Serialize};
@@ -38,6 +38,8 @@ struct LastCheck {
     has_open_requests: bool,
     /// etcd's users and roles, if this unit is the leader: no hook says that somebody has changed one.
     users: Option<Users>,
+    /// The status says that the built-in backup store is paused: no hook announces a pause or its end.
+    are_backups_paused: bool,
 }
 
 impl LastCheck {
@@ -57,6 +59,9 @@ impl LastCheck {
             valid_s: world.now_s..decide::look_again_s(world).unwrap_or(u64::MAX),
             has_open_requests: monitoring::has_open_requests(world),
             users: world.etcd.users.known().cloned(),
+            are_backups_paused: warnings
+                .iter()
+                .any(|warning| matches!(warning, Warning::BackupsPaused { .. })),
         })
     }
 
@@ -100,8 +105,11 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let holds = |last: &LastCheck| last.valid_s.contains(&now_s) && remembered::has_note();
     let Some(last) = LastCheck::read().filter(holds) else { return false };
     let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local()) else { return false };
-    let settings = look.host.daemons.backups.as_ref().and_then(|service| service.settings.as_ref());
-    if let Some(settings) = settings
+    let backups = look.host.daemons.backups.as_ref();
+    if backups.is_some_and(|service| service.is_paused(now_s)) != last.are_backups_paused {
+        return false;
+    }
+    if let Some(settings) = backups.and_then(|service| service.settings.as_ref())
         && !are_current(settings, context).await
     {
         return false;
@@ -128,7 +136,6 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
 mod tests {
     use etcd_charm_ports::juju::{Answers, FakeTools, Memory};
     use etcd_charm_rules::decide::rig::worlds::{healthy, settled, three};
-    use etcd_charm_rules::reason::Warning;
     use etcd_charm_rules::step::StepKind;
 
     use super::*;

@@ -11,6 +11,7 @@
 //! - `lagging_member`: how does a unit whose member falls behind let another one take over?
 //! - `jobs`: who does the long work, and when?
 //! - `pruning`, `retention_delay` and `early_cut`: what is deleted, and when?
+//! - `space`: how does the built-in store stay within its limit, and when does it pause?
 //! - `store_check`: do the store's present location and credentials work?
 //! - `refused_upload`: does the store accept uploads?
 //! - `previous_stores`: have the backups followed a move to another store?
@@ -35,6 +36,7 @@ mod retention_delay;
 pub(crate) mod reversion;
 mod role;
 pub(crate) mod saved_state;
+mod space;
 mod store_check;
 #[cfg(test)]
 pub(super) mod tests;
@@ -52,13 +54,14 @@ pub(crate) use self::divergence::Votes;
 use self::findings::Findings;
 pub(crate) use self::findings::{Found, ListingStart};
 use self::jobs::JobTimers;
-pub(crate) use self::jobs::{FullReason, Job};
+pub(crate) use self::jobs::{FullReason, Job, Memory};
 use self::lagging_member::MemberReads;
 pub(crate) use self::listing_schedule::Audit;
 use self::listing_schedule::ListingSchedule;
 use self::recording::Recorder;
 pub(crate) use self::recording::{Start, WatchEnd};
 use self::saved_state::SavedState;
+use self::space::Space;
 pub(crate) use self::uploads::Disposition;
 use crate::format::names::{Origin, Tip};
 use crate::time::{ServiceTime, Timestamp};
@@ -112,6 +115,7 @@ pub(crate) struct Coordinator {
     /// The origins that the store lacks, of this unit's published timelines.
     unsent_origins: Vec<Origin>,
     jobs: JobTimers,
+    space: Space,
 }
 
 impl Coordinator {
@@ -139,6 +143,7 @@ impl Coordinator {
             recorder: Recorder::Idle,
             unsent_origins: Vec::new(),
             jobs: JobTimers::default(),
+            space: Space::default(),
         };
         if must_step_down {
             coordinator.step_down();
@@ -160,6 +165,10 @@ impl Coordinator {
 
     pub fn now(&self) -> ServiceTime {
         self.saved.now()
+    }
+
+    fn is_built_in(&self) -> bool {
+        self.settings.location.is_built_in()
     }
 
     fn era(&self) -> u32 {

@@ -48,6 +48,7 @@
 )]
 
 pub mod backup;
+pub mod built_in;
 pub mod catalog;
 pub mod cli;
 pub mod comparison;

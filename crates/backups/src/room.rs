@@ -49,6 +49,11 @@ pub(super) fn check_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> 
     }
 }
 
+/// What [`check_for_good`] leaves free in the directory.
+pub(super) fn reserve(directory: &Path, quota_bytes: u64) -> u64 {
+    needed(if is_on_data_disk(directory) { quota_bytes } else { 0 })
+}
+
 fn is_on_data_disk(directory: &Path) -> bool {
     data_disk().is_some() && data_disk() == disk(directory)
 }

@@ -13,6 +13,7 @@ mod lister;
 mod pruner;
 mod recorder;
 mod shared;
+mod space;
 mod spool;
 pub mod state_file;
 
@@ -94,7 +95,8 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
     let others = async {
         tokio::join!(
             poll_member(shared),
-            track_compactions(shared),
+            sample_metrics(shared),
+            space::watch_disk(shared),
             list_new_objects(shared, lister),
             audit(shared, lister),
             pruner::run(shared, lister),
@@ -191,9 +193,11 @@ async fn time_of(client: &Client, voter: &etcd::Member) -> Option<ClockReading> 
     Some(ClockReading { wall, ..state_file::now() })
 }
 
-async fn track_compactions(shared: &Shared) {
+/// A failure is not reported here, because each job takes its own sample before it starts.
+async fn sample_metrics(shared: &Shared) {
     loop {
-        shared.sample_compactions().await;
+        let _ = shared.sample_compactions().await;
+        let _ = shared.sample_memory().await;
         sleep(SAMPLE_INTERVAL).await;
     }
 }

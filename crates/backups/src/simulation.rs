@@ -4,6 +4,7 @@
 //!
 //! `BACKUP_SEEDS` says how many seeds are run, and `PROPTEST_RNG_SEED` which. `BACKUP_SEED` repeats a single one, and
 //! prints what happens in it. If that seed fails, it is first shrunk to a list of faults for [`regressions`].
+//! `BUILT_IN_SEED` does the same for a scenario with built-in stores.
 
 mod cluster;
 mod defects;
@@ -15,6 +16,7 @@ mod run;
 mod scenario;
 mod service;
 mod shelf;
+mod small_disk;
 mod stage;
 mod store_rules;
 
@@ -40,18 +42,26 @@ pub fn first_seed() -> u64 {
 fn run_part(part: u64) {
     if let Some(seed) = number("BACKUP_SEED") {
         if seed % PARTS == part {
-            explain(seed);
+            explain(Scenario::draw(seed));
         }
         return;
     }
-    let seeds = first_seed()..first_seed() + number("BACKUP_SEEDS").unwrap_or(USUAL_SEEDS);
+    run_seeds(seeds().filter(|seed| seed % PARTS == part), Scenario::draw, "BACKUP_SEED");
+}
+
+fn seeds() -> std::ops::Range<u64> {
+    first_seed()..first_seed() + number("BACKUP_SEEDS").unwrap_or(USUAL_SEEDS)
+}
+
+/// `variable` is the one that repeats a seed.
+fn run_seeds(seeds: impl Iterator<Item = u64>, draw: fn(u64) -> Scenario, variable: &str) {
     let mut tally = Tally::default();
     let mut failures = Vec::new();
-    for seed in seeds.filter(|seed| seed % PARTS == part) {
-        let verdicts = run::play(&Scenario::draw(seed), None, Mode::Quick);
+    for seed in seeds {
+        let verdicts = run::play(&draw(seed), None, Mode::Quick);
         tally.add(&verdicts.tally);
         if let Some(finding) = verdicts.findings.first() {
-            failures.push(format!("BACKUP_SEED={seed}: {finding}"));
+            failures.push(format!("{variable}={seed}: {finding}"));
         }
         if failures.len() == FAILURES_MAX {
             break;
@@ -61,8 +71,8 @@ fn run_part(part: u64) {
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
 }
 
-fn explain(seed: u64) {
-    let scenario = Scenario::draw(seed).shrink();
+fn explain(scenario: Scenario) {
+    let scenario = scenario.shrink();
     let verdicts = run::play(&scenario, None, Mode::Narrated);
     println!("{scenario:?}\n{}", verdicts.tally);
     verdicts.assert_true(&scenario);
@@ -76,4 +86,12 @@ fn the_backups_tell_the_truth_for_even_seeds() {
 #[test]
 fn the_backups_tell_the_truth_for_odd_seeds() {
     run_part(1);
+}
+
+#[test]
+fn built_in_stores_stay_within_their_limit_and_are_truthful() {
+    match number("BUILT_IN_SEED") {
+        Some(seed) => explain(Scenario::draw_built_in(seed)),
+        None => run_seeds(seeds().step_by(4), Scenario::draw_built_in, "BUILT_IN_SEED"),
+    }
 }

@@ -9,6 +9,7 @@ pub mod distrusted;
 mod etcdctl_wrapper;
 pub mod files;
 mod journal_tail;
+pub mod memory;
 mod open_files;
 pub mod package;
 mod port_filter;

@@ -54,10 +54,17 @@ pub const NRPE_SERVICES: &str = "/var/lib/nagios/export";
 /// Where etcd's log is copied for a collector; `templates/etcd-monitor.service` names it too.
 pub const LOGS: &str = "/var/log/etcd-charm";
 
+/// Where files for operators go, since `juju scp` starts there.
+pub const OPERATOR_HOME: &str = "/home/ubuntu";
+
 /// The files of the backup service; `templates/etcd-backup.service` names them too.
 pub mod backups {
     /// The command line that reads a store.
     pub const TOOL: &str = "/usr/local/bin/etcd-backupctl";
+    /// The built-in backup store.
+    pub const BUILT_IN: &str = "/var/backups/etcd-built-in";
+    /// How the name begins of a copy of another unit's backups, and of the archive in which it travels.
+    pub const COPY_PREFIX: &str = "copy-of-";
     /// What hooks tell the service, including the store's keys.
     pub const SETTINGS: &str = "/var/lib/etcd-charm/backups/settings.json";
     /// Where it may write: segments that wait for the store, and unfinished work.

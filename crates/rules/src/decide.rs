@@ -68,6 +68,7 @@ pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
 /// Work that becomes due by the clock alone, which no hook announces: each says when (Unix time, in seconds).
 const TIMED: &[fn(&World) -> Option<u64>] = &[
     access::expiry::warning_changes_s,
+    backups::built_in::deletion_s,
     backups::drop_s,
     backups::encryption::ends_s,
     ca_rotation::continues_s,
@@ -162,6 +163,7 @@ fn guard(w: &World) -> Option<Next> {
         .or_else(|| divergence::step_down(w))
         .or_else(|| nagios_checks::next(w))
         .or_else(|| monitor::next(w))
+        .or_else(|| backups::built_in::record_state(w))
         .or_else(|| backups::next(w))
 }
 
@@ -259,6 +261,7 @@ fn tidy_up(w: &World) -> Option<Next> {
         .or_else(|| inherited::rest(w))
         .or_else(|| ownership::record(w))
         .or_else(|| kept::next(w))
+        .or_else(|| backups::built_in::delete_retired(w))
         .or_else(|| old_revisions::next(w))
         .or_else(|| release::record_source(w))
         .or_else(|| defragmentation::next(w))

@@ -18,7 +18,7 @@ mod tiers;
 pub mod typed;
 
 pub use access::{ALL, Access, OWN_KEYS, overlap};
-pub use backups::{Backups, KeyPlace, PRIVATE_KEY, recipient};
+pub use backups::{BackupDirectory, Backups, KeyPlace, PRIVATE_KEY, recipient};
 pub use calendar::Calendar;
 use error::Fault;
 pub use error::OptionError;
@@ -72,8 +72,10 @@ pub struct Options {
     pub debug: bool,
     /// Bytes; 0: etcd's default of 2 GiB.
     pub quota_backend_bytes: i64,
-    /// `periodic` or `revision`; `None`: no automatic compaction.
+    /// `periodic` or `revision`; `None`: the options ask for no automatic compaction.
     pub auto_compaction: Option<Compaction>,
+    /// Both options about compaction are empty, so the cluster's default applies.
+    pub is_compaction_unset: bool,
     /// Further settings of etcd.
     pub etcd_settings: Tuning,
     /// Additional names and addresses for this application's certificates.
@@ -182,6 +184,8 @@ impl Reader<'_> {
             debug: self.boolean("debug", false),
             quota_backend_bytes: self.quota(),
             auto_compaction: self.auto_compaction(),
+            is_compaction_unset: self.text("auto_compaction_mode").is_empty()
+                && self.text("auto_compaction_retention").is_empty(),
             etcd_settings,
             extra_sans: self.parsed("extra_sans", sans::read),
             certificate_authority: self.word(

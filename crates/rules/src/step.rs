@@ -232,10 +232,19 @@ pub enum Step {
     StartBackupService(Box<backups::Settings>),
     /// Remove that service and its keys; the store stays as it is.
     #[display("Removing the backup service")]
-    RemoveBackupService,
+    RemoveBackupService {
+        /// The store may have been removed by mistake, so the unit warns, and keeps the log that waits for a store.
+        may_be_mistake: bool,
+    },
     /// Delete log that has waited in vain for another store.
     #[display("Deleting change log segments that were never uploaded to a backup store")]
     DropWaitingLog,
+    /// Record whether the built-in backup store is replaced or turned off.
+    #[display("Recording the state of the built-in backup store")]
+    NoteBuiltInStore(crate::world::built_in::BuiltInRecord),
+    /// Delete this folder of the built-in store, which has not been in use for a week.
+    #[display("Deleting the unused built-in backups of {_0}")]
+    DeleteBuiltInStore(String),
     /// Start the service for the charm's metrics with this unit file, in place of one that runs.
     #[display("Starting the service for the charm's metrics")]
     StartMonitor(String),

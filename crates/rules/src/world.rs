@@ -6,6 +6,7 @@
 mod attempts;
 mod authority;
 pub mod backups;
+pub mod built_in;
 pub mod by_hand;
 pub mod ca_renewal;
 mod certificates;
@@ -13,6 +14,7 @@ pub mod changes;
 pub mod ciphers;
 mod clients;
 pub mod clock;
+mod compaction;
 pub mod comparison;
 mod config_file;
 pub mod consistency;

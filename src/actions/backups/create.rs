@@ -59,7 +59,7 @@ pub(in crate::actions) async fn create(
 
 async fn back_up(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Report> {
     check_era(host)?;
-    let opened = Opened::of(host)?;
+    let opened = Opened::of(host, &call.context.unit)?;
     let scratch_dir = scratch_dir()?;
     let progress = Progress::default();
     let source = listing::source(&opened.store, &opened.settings.source, Depth::LATEST).await?;

@@ -4,12 +4,13 @@ use anyhow::Result;
 use etcd_charm_backups::catalog::inventory::Inventory;
 use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::restore::request::{self, Whose};
-use etcd_charm_ports::juju::Tools;
-use etcd_charm_rules::world::Host;
+use etcd_charm_rules::world::World;
 use futures_util::TryFutureExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::Opened;
+use super::elsewhere::{Holders, Lack};
+use crate::actions::call::{Call, Observed};
 use crate::actions::report::{Report, Results, grouped};
 use crate::actions::snapshot::target::telling;
 
@@ -21,13 +22,23 @@ pub(crate) struct Parameters {
     source: String,
 }
 
-pub(in crate::actions) async fn run(host: &Host, given: &Parameters, tools: &Tools) -> Result<Report> {
-    let opened = Opened::for_report(host)?;
+pub(in crate::actions) async fn run(
+    call: Call<'_>,
+    observed: &Observed,
+    given: &Parameters,
+) -> Result<Report> {
+    let tools = call.tools;
+    let opened = Opened::for_report(observed.host()?, &call.context.unit)?;
     let mut results = Results::from([
         ("store".to_owned(), opened.settings.location.to_string()),
         ("source".to_owned(), opened.settings.source.clone()),
     ]);
-    let listed = telling(Box::pin(describe(&opened, &given.source)), opened.store.progress(), tools).await;
+    let listed = telling(
+        Box::pin(describe(&opened, &given.source, observed.world().ok())),
+        opened.store.progress(),
+        tools,
+    )
+    .await;
     let Listing { mut lines, values } = match listed {
         Ok(listing) => listing,
         Err(error) => return Ok(Report::ended(results, Err(error))),
@@ -67,14 +78,20 @@ fn values(inventory: &Inventory) -> Results {
     values
 }
 
-/// Describes the `named` source, or all if that is empty.
-async fn describe(opened: &Opened<'_>, named: &str) -> Result<Listing> {
+/// Describes the `named` source, or all if that is empty. Only a `world` tells of the other units' stores.
+async fn describe(opened: &Opened<'_>, named: &str, world: Option<&World>) -> Result<Listing> {
     let Opened { settings, store } = opened;
     let whose = if named.is_empty() { Whose::Own(&settings.source) } else { Whose::Named(named) };
     let first = request::find(store, whose, None, Depth::All).await?;
+    let holders = world.and_then(|world| Holders::of(world, &first, Lack::Beginning));
     let inventory = Inventory::of(store, first).await?;
     let mut lines = inventory.lines(Some(&settings.source));
-    let values = values(&inventory);
+    let mut values = values(&inventory);
+    if let Some(holders) = holders {
+        let note =
+            format!("{}: {}", holders.may_have("older revisions"), holders.command("list-backups", ""));
+        values.insert("other-units".to_owned(), note);
+    }
     if !named.is_empty() {
         return Ok(Listing { lines, values });
     }

@@ -1,5 +1,6 @@
 //! The results of the `health` action about this unit: its certificates, disks, backups and access settings.
 
+use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::{clock, etcd, host, times};
 use etcd_charm_rules::decide::access::expiry;
 use etcd_charm_rules::decide::reports::{checkup, status, warnings};
@@ -8,12 +9,12 @@ use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::backups::{BackupReport, Figures};
 
 use super::section::{Concern, Section};
-use crate::actions::backups::NO_STORE;
+use crate::actions::backups::NoStore;
 use crate::actions::report::{Results, grouped};
 use crate::observe::{self, Local};
 
 /// The results that need no answer from Juju.
-pub(super) async fn of_machine(look: &Local) -> Section {
+pub(super) async fn of_machine(look: &Local, unit: &UnitName) -> Section {
     let mut results = Results::new();
     let certificates = look.host.tls.certificates.as_ref();
     if let Some(days) = certificates.and_then(|own| own.days_left(clock::now_s(), |_| true)) {
@@ -27,7 +28,7 @@ pub(super) async fn of_machine(look: &Local) -> Section {
     results.extend(reduced_sandbox(look).map(|words| ("sandbox".to_owned(), words)));
     results.extend(grouped("exits", exits(look).await));
     results.extend(room(look));
-    results.extend(grouped("backups", backups(look)));
+    results.extend(grouped("backups", backups(look, unit)));
     results.extend(grouped("access", access(look)));
     Section::of(results)
         .warn("exits", warnings::crashing(&look.host).map(Concern::Status))
@@ -95,9 +96,9 @@ fn room(look: &Local) -> Results {
 }
 
 /// Their trouble does not fail the action, which is about the cluster.
-fn backups(look: &Local) -> Vec<(&'static str, String)> {
+fn backups(look: &Local, unit: &UnitName) -> Vec<(&'static str, String)> {
     let Some(service) = &look.host.daemons.backups else {
-        return vec![("state", format!("there are no backups: {NO_STORE}"))];
+        return vec![("state", format!("there are no backups: {}", NoStore(unit.clone())))];
     };
     let now_s = clock::now_s();
     let state =

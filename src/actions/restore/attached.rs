@@ -258,7 +258,7 @@ async fn resource(world: &World, tools: &Tools) -> Result<PathBuf> {
     {
         return Ok(path);
     }
-    let instead = backups_in_store(&world.host).await.map(|advice| format!("; {advice}"));
+    let instead = backups_in_store(world).await.map(|advice| format!("; {advice}"));
     bail!(
         "no snapshot is attached, or the file is empty: run juju attach-resource {} snapshot=FILE.gz, then run \
          restore again{}",

@@ -27,7 +27,7 @@ pub(super) async fn run(
     if let (Origin::Store(_), Some(why)) = (&origin, restore_plan::why_not_here(world)) {
         bail!(why);
     }
-    let attached = Attached::unpack(origin, world, true, tools).await?;
+    let attached = parameters.unpack(origin, world, tools).await?;
     let Preflight { mut results, mut warnings, prepared, clients, summary } =
         preflight::run(world, &attached, tools).await;
     let plan = Box::pin(async { rehearse(world, &attached, prepared?, parameters).await }).await;

@@ -30,17 +30,18 @@ use serde_json::Value;
 
 use super::subject::Subject;
 use crate::actions::backups::Opened;
+use crate::actions::backups::elsewhere::{Holders, Lack, WithOtherSources};
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
 
 /// The parameters that name something in the store.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct StoredState {
     backup_id: String,
     revision: Value,
     time: String,
-    source: String,
+    pub source: String,
     identity: String,
 }
 
@@ -100,6 +101,11 @@ impl StoredState {
     /// The parameters for this revision of this application, with the same `identity` as these.
     pub fn of_this_cluster(&self, revision: i64) -> StoredState {
         StoredState { revision: revision.into(), identity: self.identity.clone(), ..StoredState::default() }
+    }
+
+    /// Whether the parameters ask for the last revision in the store.
+    pub fn is_latest(&self) -> bool {
+        self.until().is_ok_and(|until| until == Until::End)
     }
 
     /// Whether `backup-id`, `revision` or `time` is given. Fails if the revision or the time is invalid.
@@ -179,10 +185,10 @@ impl StoredState {
         request::suggest_other_sources(&opened.store, whose, source).await?;
         let choice = request::plan(rebuild.reader(), source, target, living).await;
         if let Err(error) = &choice
-            && error.is::<Unavailable>()
+            && let Some(cause) = error.downcast_ref::<Unavailable>()
             && let Some(advice) = request::earlier_sources(&opened.store, whose, target, source).await
         {
-            bail!("{error:#}; {advice}");
+            bail!(WithOtherSources { cause: cause.clone(), advice });
         }
         choice
     }
@@ -196,6 +202,19 @@ impl StoredState {
         Some(format!("latest may not bring back lost writes: {}", notices::lost_writes(world)?))
     }
 
+    /// A unit's own store ends where its member stopped, which may be long before the others did.
+    fn later_writes_warning(&self, source: &Source, living: Option<Living>, world: &World) -> Option<String> {
+        if !self.is_latest() || living.is_some_and(|living| living.is_proved) {
+            return None;
+        }
+        let holders = Holders::of(world, source, Lack::Later)?;
+        Some(format!(
+            "{}: compare with {}",
+            holders.may_have("later writes"),
+            holders.command("list-backups", "")
+        ))
+    }
+
     /// Rebuilds a database with only the selected keys in the scratch directory.
     pub async fn rebuild_keys(
         &self,
@@ -205,7 +224,7 @@ impl StoredState {
         progress: &Progress,
         tools: &Tools,
     ) -> Result<Provenance> {
-        let opened = Opened::of(&world.host)?;
+        let opened = Opened::of(&world.host, &world.unit)?;
         let version = &installed(world)?;
         let keys = &opened.keys(&self.identity, tools).await?;
         let programs = &host::etcd_programs();
@@ -226,7 +245,7 @@ impl StoredState {
         is_check: bool,
         tools: &Tools,
     ) -> Result<Rebuilt> {
-        let opened = Opened::of(&world.host)?;
+        let opened = Opened::of(&world.host, &world.unit)?;
         let version = &installed(world)?;
         let progress = opened.store.progress();
         let keys = &opened.keys(&self.identity, tools).await?;
@@ -244,6 +263,7 @@ impl StoredState {
             .into_iter()
             .chain(earlier)
             .chain(choice.warning(Front::Charm))
+            .chain(self.later_writes_warning(&source, living, world))
             .reduce(|all, next| format!("{all}; {next}"));
         let plan = choice.plan;
         // A segment covers only a few seconds, so its end dates the revision well enough.

@@ -7,7 +7,7 @@ use etcd_charm_backups::catalog::listing;
 use etcd_charm_backups::restore::request;
 use etcd_charm_ports::lists::abridged;
 use etcd_charm_ports::{clock, times};
-use etcd_charm_rules::world::Host;
+use etcd_charm_rules::world::World;
 
 use crate::actions::backups::{self, Opened};
 
@@ -45,15 +45,15 @@ impl fmt::Display for Subject {
 }
 
 /// How to restore from the backup store, and what it has; `None` without a store.
-pub(super) async fn backups_in_store(host: &Host) -> Option<String> {
-    backups::settings(host)?;
+pub(super) async fn backups_in_store(world: &World) -> Option<String> {
+    backups::settings(&world.host)?;
     let content =
-        describe_store(host).await.unwrap_or_else(|error| format!("it cannot be listed: {error:#}"));
+        describe_store(world).await.unwrap_or_else(|error| format!("it cannot be listed: {error:#}"));
     Some(format!("to use the backup store instead, run restore revision=latest check=true ({content})"))
 }
 
-async fn describe_store(host: &Host) -> Result<String> {
-    let Opened { settings, store } = Opened::for_report(host)?;
+async fn describe_store(world: &World) -> Result<String> {
+    let Opened { settings, store } = Opened::for_report(&world.host, &world.unit)?;
     let mut words = match request::last_backup(&store, &settings.source).await? {
         Some(id) => format!("this application's last full backup is {id}"),
         None => "this application has no backups".to_owned(),

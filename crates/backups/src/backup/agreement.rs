@@ -91,11 +91,32 @@ pub(crate) async fn find_divergence(client: &Client) -> Option<Divergence> {
     Some(found)
 }
 
+/// When a full backup does without the members' scan of their keys, which blocks their requests.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Shortcuts {
+    /// There is no scan if all voters have stored the same hash for the compaction at this revision.
+    pub compaction: Option<i64>,
+    /// There is no scan unless something suggests that the members have diverged.
+    pub scans_only_on_suspicion: bool,
+}
+
+impl Shortcuts {
+    async fn apply(self, client: &Client, members: &[Member]) -> bool {
+        let Some(revision) = self.compaction else { return self.scans_only_on_suspicion };
+        match have_same_stored_hash(client, members, revision).await {
+            Ok(are_same) => are_same,
+            Err(error) => {
+                tracing::info!("cannot compare the stored hashes: {error:#}");
+                self.scans_only_on_suspicion
+            }
+        }
+    }
+}
+
 /// Fails if this member must not supply a full backup. That copies old values too, which only a hash can check.
 ///
-/// If all voters have stored the same hash for `compaction`, they do not scan their keys. In every other case the scan
-/// decides, and only the scan records or clears a divergence.
-pub(crate) async fn ensure_same_data(client: &Client, compaction: Option<i64>) -> Result<()> {
+/// Unless one of the `shortcuts` applies, the scan decides. Only the scan records or clears a divergence.
+pub(crate) async fn ensure_same_data(client: &Client, shortcuts: Shortcuts) -> Result<()> {
     let status = client.status().await?;
     let members = client.members().await?;
     let voters = members.iter().filter(|member| !member.learner).count();
@@ -104,13 +125,8 @@ pub(crate) async fn ensure_same_data(client: &Client, compaction: Option<i64>) -
     }
     comparison::ensure_sound(client).await?;
     let earlier = comparison::recorded(client, status.cluster, &members).await?;
-    if earlier.is_none()
-        && let Some(revision) = compaction
-    {
-        match compare_stored_hashes(client, &members, revision).await {
-            Ok(()) => return ensure_undisputed(client).await,
-            Err(error) => tracing::info!("the members will scan their keys: {error:#}"),
-        }
+    if earlier.is_none() && shortcuts.apply(client, &members).await {
+        return ensure_undisputed(client).await;
     }
     let found = find_divergence(client).await;
     // The voter that is down may form a majority against this member, unless one has already named another.
@@ -120,16 +136,19 @@ pub(crate) async fn ensure_same_data(client: &Client, compaction: Option<i64>) -
     ensure_undisputed(client).await
 }
 
-async fn compare_stored_hashes(client: &Client, members: &[Member], revision: i64) -> Result<()> {
+async fn have_same_stored_hash(client: &Client, members: &[Member], revision: i64) -> Result<bool> {
     let voters = members.iter().filter(|member| !member.learner);
     let requests = voters.map(async |voter| {
         let hash = stored_hash(client, voter, revision).await;
         hash.with_context(|| format!("{} returned no stored hash of revision {revision}", voter.name))
     });
     let hashes = try_join_all(requests).await?;
-    ensure!(hashes.iter().all(|hash| *hash == hashes[0]), "the stored hashes of revision {revision} differ");
+    if hashes.iter().any(|hash| *hash != hashes[0]) {
+        tracing::info!("the members will scan their keys: the stored hashes of revision {revision} differ");
+        return Ok(false);
+    }
     tracing::info!("all voters have stored the same hash of revision {revision}");
-    Ok(())
+    Ok(true)
 }
 
 async fn stored_hash(own: &Client, voter: &Member, revision: i64) -> Result<Hash> {

@@ -31,6 +31,11 @@ impl Compactions {
         self.0.push_back(Sample { at, metrics });
     }
 
+    /// Whether a scan would delay clients noticeably, as of the last sample.
+    pub fn is_scan_slow(&self) -> bool {
+        self.0.back().is_some_and(|sample| sample.metrics.keys > SCANNED_KEYS_MAX)
+    }
+
     /// The revision to compare as of the last sample, or `None` if the members should scan their keys.
     ///
     /// The latest compaction is never chosen. A member that lacks its hash would silently scan and return a different
@@ -38,7 +43,7 @@ impl Compactions {
     pub fn revision_to_compare(&self) -> Option<i64> {
         let oldest = self.0.front()?.metrics;
         let latest = self.0.back()?.metrics;
-        if latest.keys <= SCANNED_KEYS_MAX {
+        if !self.is_scan_slow() {
             return None;
         }
         let compactions = self.0.iter().map(|sample| sample.metrics.compacted);

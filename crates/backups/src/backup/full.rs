@@ -5,7 +5,7 @@
 //! change log only if its member has proved to have that log's history.
 
 use std::fs::File;
-use std::io::{self, BufWriter, Seek as _, Write as _};
+use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -13,8 +13,12 @@ use anyhow::{Context as _, Result, ensure};
 use etcd_charm_ports::etcd::{self, Client};
 use etcd_charm_ports::host::files;
 use etcd_charm_rules::world::backups::Settings;
+use tempfile::NamedTempFile;
 
 use super::agreement;
+pub use super::agreement::Shortcuts;
+use crate::built_in::limit::{BackupSize, REMEDY, Shortage, Usage};
+use crate::built_in::measure;
 use crate::catalog::listing::{self, Depth};
 use crate::catalog::{FORMAT, Manifest};
 use crate::coordinator::lineage::{self, Lineage};
@@ -46,8 +50,15 @@ pub struct Taker<'a> {
     pub accepts_loss: bool,
     /// The backup tells the services to stop delaying a lower retention.
     pub applies_retention: bool,
-    /// The revision of a compaction whose stored hashes may replace the members' scan of their keys.
-    pub compaction: Option<i64>,
+    pub shortcuts: Shortcuts,
+}
+
+/// The error for a backup that the built-in store has no space for.
+#[derive(Debug, thiserror::Error)]
+#[error("{shortage}; {REMEDY}")]
+pub(crate) struct DoesNotFit {
+    pub size: BackupSize,
+    shortage: Shortage,
 }
 
 impl Taker<'_> {
@@ -56,7 +67,7 @@ impl Taker<'_> {
         let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
         progress.say("comparing the members");
-        Box::pin(agreement::ensure_same_data(client, self.compaction)).await?;
+        Box::pin(agreement::ensure_same_data(client, self.shortcuts)).await?;
         let path = scratch_dir.join("full.db");
         let mut at = Timestamp::ZERO;
         let open = |bytes| {
@@ -74,14 +85,16 @@ impl Taker<'_> {
         let (packed, timeline) = tokio::join!(self.pack(&path), self.timeline(id));
         let packed = packed.context("cannot compress the snapshot")?;
         let timeline = timeline?;
-        let bytes = packed.metadata()?.len();
+        let bytes = packed.as_file().metadata()?.len();
+        self.check_fit(BackupSize { snapshot_bytes: snapshot.bytes, packed_bytes: bytes }).await?;
         let is_encrypted = !settings.recipients.is_empty();
         let full = Full { timeline, id, is_encrypted, bytes: Some(bytes), is_damaged: false };
         let name = format!("{}/{}", settings.source, full.object());
         let sent = store
             .writer(settings)
-            .upload(&name, packed, |done| progress.bytes("uploading", done, bytes))
+            .upload(&name, packed.reopen()?, |done| progress.bytes("uploading", done, bytes))
             .await?;
+        drop(packed);
         let reading = |done| progress.bytes("reading the backup back", done, bytes);
         let read = store.download(&name, &mut io::sink(), bytes, reading).await?;
         ensure!(
@@ -109,21 +122,32 @@ impl Taker<'_> {
         Ok(full)
     }
 
-    /// Packs the snapshot at `path` into a temporary file without a name, and deletes the snapshot.
-    async fn pack(&self, path: &Path) -> Result<File> {
+    /// Fails if the store is the built-in one, and has no space for a backup of this size.
+    async fn check_fit(&self, size: BackupSize) -> Result<()> {
+        if !self.settings.location.is_built_in() {
+            return Ok(());
+        }
+        let logs = measure::logs(self.settings, None).await?;
+        let usage = Usage { logs, disk: measure::disk(self.settings, self.work)? };
+        Ok(usage.check_backup(size).map_err(|shortage| DoesNotFit { size, shortage })?)
+    }
+
+    /// Packs the snapshot at `path` into a temporary file, and deletes the snapshot. Both files keep their names while
+    /// they take space, so that the built-in store can tell them from other programs' files.
+    async fn pack(&self, path: &Path) -> Result<NamedTempFile> {
         let from = File::open(path)?;
-        let mut to = tempfile::tempfile_in(self.scratch_dir)?;
-        files::remove_if_exists(path)?;
+        let to = NamedTempFile::new_in(self.scratch_dir)?;
         let recipients = self.settings.recipients.clone();
         let packed = tokio::task::spawn_blocking(move || {
-            let mut buffered = BufWriter::with_capacity(1 << 18, &to);
+            let mut buffered = BufWriter::with_capacity(1 << 18, to.as_file());
             codec::pack(from, &mut buffered, &recipients)?;
             buffered.flush()?;
             drop(buffered);
-            to.rewind()?;
             anyhow::Ok(to)
         });
-        packed.await?
+        let packed = packed.await?;
+        files::remove_if_exists(path)?;
+        packed
     }
 
     /// Finds the timeline for this backup: waits for the change log to reach its revision, or else uses a timeline

@@ -5,13 +5,15 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Error, Result};
+use etcd_charm_rules::options::Tiers;
 use futures_util::future::join_all;
 
 use super::folders::Folders;
-use super::retention::{self, Expired, Policy};
-use super::{Manifests, Source, batches};
+use super::retention::{self, Drilled, Expired, Policy, Window};
+use super::{Manifests, Source, batches, history};
 use crate::format::names::{Expiry, TimelineId};
 use crate::store::is_refusal;
+use crate::time::Timestamp;
 
 /// How many segments are deleted at a time.
 const AT_ONCE: usize = 8;
@@ -32,6 +34,33 @@ impl Pruning {
         let ends_restores = expired.iter().any(|expired| expired.timeline().is_some());
         let expiry = if ends_restores { retention::expiry(source, policy) } else { None };
         Pruning { expiry, expired }
+    }
+
+    /// The round that deletes only the oldest history: whatever precedes one of the full backups. `None` if only the
+    /// newest full backup and its change log are left.
+    pub fn of_oldest(source: &Source) -> Option<Pruning> {
+        // Retention deletes no full backup while the newest history has none, but that one may need the space.
+        let mut source = source.clone();
+        while history::newest(&source).is_some_and(|newest| newest.whole_fulls().next().is_none()) {
+            source.timelines.pop();
+        }
+        let source = &source;
+        source.fulls().find_map(|first_kept| {
+            let policy = Policy {
+                keep: 1,
+                window: Window::Since(first_kept.timeline, first_kept.id),
+                start: Timestamp::MAX,
+                tiers: Tiers::NONE,
+                now: Timestamp::MAX,
+                drilled: Drilled::None,
+            };
+            let expired: Vec<Expired> = retention::expired(source, &Manifests::new(), policy).collect();
+            if expired.iter().all(|expired| expired.timeline().is_none()) {
+                return None;
+            }
+            let expiry = retention::expiry(source, Policy { start: first_kept.id.at, ..policy });
+            Some(Pruning { expiry, expired })
+        })
     }
 }
 

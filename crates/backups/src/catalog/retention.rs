@@ -34,8 +34,27 @@ pub(crate) struct Policy {
     pub tiers: Tiers,
     /// The earliest that the true time can be.
     pub now: Timestamp,
+    pub drilled: Drilled,
+}
+
+/// Among which full backups the last one that has passed a drill stays.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Drilled {
+    Any,
     /// New backups are encrypted, so no plain one stays for its drill's sake.
-    pub encrypts: bool,
+    Encrypted,
+    /// Space is short, so none stays for its drill's sake.
+    None,
+}
+
+impl Drilled {
+    fn includes(self, full: &Full) -> bool {
+        match self {
+            Drilled::Any => true,
+            Drilled::Encrypted => full.is_encrypted,
+            Drilled::None => false,
+        }
+    }
 }
 
 /// Where the change log's window begins.
@@ -95,7 +114,7 @@ fn with_mark(object: String, is_damaged: bool) -> Vec<String> {
 
 /// Everything in `source` that the policy does not keep.
 pub fn expired(source: &Source, manifests: &Manifests, policy: Policy) -> impl Iterator<Item = Expired> {
-    let mut usable = source.fulls().filter(|full| full.is_encrypted || !policy.encrypts);
+    let mut usable = source.fulls().filter(|full| policy.drilled.includes(full));
     let drilled = usable.rfind(|full| passed_drill(source, full).is_some());
     let mut kept: BTreeSet<Full> = source.fulls().rev().take(policy.keep).copied().collect();
     let latest = history::newest(source).and_then(|history| history.whole_fulls().next_back().copied());
@@ -233,14 +252,14 @@ mod tests {
         start: Timestamp::MAX,
         tiers: Tiers::NONE,
         now: Timestamp::MAX,
-        encrypts: false,
+        drilled: Drilled::Any,
     };
 
     /// The revisions of the full backups and the ends of the segments that go.
-    fn gone(source: &Source, keep: usize, window: Window, encrypts: bool) -> (Vec<i64>, Vec<i64>) {
+    fn gone(source: &Source, keep: usize, window: Window, drilled: Drilled) -> (Vec<i64>, Vec<i64>) {
         let mut fulls = Vec::new();
         let mut segments = Vec::new();
-        for one in expired(source, &manifests(source), Policy { keep, window, encrypts, ..ONLY_THE_LAST }) {
+        for one in expired(source, &manifests(source), Policy { keep, window, drilled, ..ONLY_THE_LAST }) {
             match one {
                 Expired::Full(full) => fulls.push(full.id.revision),
                 Expired::Segment(segment) => segments.push(segment.last.revision),
@@ -261,7 +280,7 @@ mod tests {
 
     #[test]
     fn what_neither_the_count_nor_the_window_nor_the_last_drill_needs_is_deleted() {
-        let gone = |keep, window| gone(&drilled(), keep, window, false);
+        let gone = |keep, window| gone(&drilled(), keep, window, Drilled::Any);
         assert_eq!(gone(1, Window::Since(id(2), point(20))), (vec![4, 10], vec![6]));
         assert_eq!(gone(1, Window::Since(id(1), point(4))), (vec![], vec![]), "it lived until its successor");
         assert_eq!(gone(1, Window::Unknown), (vec![], vec![]));
@@ -270,7 +289,7 @@ mod tests {
 
     #[test]
     fn a_plain_backup_beside_encrypted_ones_expires_although_it_was_drilled() {
-        assert_eq!(gone(&drilled(), 4, Window::Off, true).0, [2, 4]);
+        assert_eq!(gone(&drilled(), 4, Window::Off, Drilled::Encrypted).0, [2, 4]);
     }
 
     #[test]
@@ -295,6 +314,6 @@ mod tests {
     fn what_a_living_timeline_inherits_stays() {
         let parent = timeline(id(1), &[1, 5], &[(2, 4), (5, 9)]);
         let all = source([parent, continuing(9, timeline(id(2), &[], &[(10, 12)]))]);
-        assert_eq!(gone(&all, 1, Window::Since(id(2), point(5)), false), (vec![1], vec![4]));
+        assert_eq!(gone(&all, 1, Window::Since(id(2), point(5)), Drilled::Any), (vec![1], vec![4]));
     }
 }

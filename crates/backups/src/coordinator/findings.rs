@@ -100,6 +100,9 @@ impl Coordinator {
 
         let mut view = View::of(source, &self.settings, &self.saved, self.view(), self.time().latest);
         view.manifest = manifest;
+        if self.is_built_in() {
+            view.excuse_gaps(source, start.sent);
+        }
         view.lineage = answer.map(|answer| self.lineage(source, answer));
         self.proved_tip = match (view.lineage, answer) {
             (Some(Lineage::Proved), Some(answer)) => view.tip.filter(|tip| answer.revision > tip.revision),
@@ -118,6 +121,7 @@ impl Coordinator {
         self.check_previous_stores(source);
         self.check_retention_delay(&findings.view);
         self.confirm_stored(&findings);
+        self.check_caught_up();
 
         if let Some(before) = &self.findings {
             self.listings.compare(&before.view, &findings.view, self.saved.now());

@@ -22,6 +22,11 @@ const FULLS_APART: Duration = Duration::from_secs(30);
 const FULL_TURN: Duration = Duration::from_secs(30);
 /// The rate of a slow full backup. A turn grows by the time that the database takes at this rate.
 const SLOW_BYTES_PER_SECOND: u64 = 2 << 20;
+/// The time between the scheduled backups of two built-in stores, without the time for the data. It does not divide a
+/// minute, so the turns differ under every schedule.
+const BUILT_IN_TURN: Duration = Duration::from_secs(17);
+/// The rate of a slow full backup into a built-in store.
+const BUILT_IN_BYTES_PER_SECOND: u64 = 8 << 20;
 /// A full backup is due once the change log since the last one has this many bytes, and twice as many as that backup.
 const LOG_BYTES: u64 = 512 << 20;
 /// A change of users waits for its backup while this unit has taken so many full backups within an hour. A client that
@@ -59,6 +64,8 @@ pub(crate) enum FullReason {
     Hole,
     #[display("the change log has grown")]
     LongLog,
+    #[display("the change log is filling the built-in store")]
+    ShortOfSpace,
     #[display("a drill has failed")]
     FailedDrill,
 }
@@ -67,10 +74,24 @@ pub(crate) enum FullReason {
 #[derive(Debug, Default)]
 pub(super) struct JobTimers {
     full_due_since: Option<ServiceTime>,
+    /// When this unit's turn for the full backup that is due comes or came.
+    pub full_turn_at: Option<ServiceTime>,
+    /// The last measurement of the memory, which only a unit with a built-in store takes.
+    memory: Option<Memory>,
+    /// A drill is due, and waits until this much memory is available.
+    pub drill_needs_memory_bytes: Option<u64>,
     pub drill_due_since: Option<ServiceTime>,
     /// When this unit took its last few full backups, newest first.
     fulls_taken_at: Vec<ServiceTime>,
     pub is_pruning_due: bool,
+}
+
+/// The memory of this unit's machine.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Memory {
+    pub available_bytes: u64,
+    /// What the member uses apart from mapped files. The scratch server of a drill needs about as much.
+    pub member_bytes: u64,
 }
 
 impl JobTimers {
@@ -118,28 +139,58 @@ impl Coordinator {
 
     /// The job of a full backup, if one is due and this unit's turn has come.
     pub fn due_full_backup(&mut self) -> Option<Job> {
+        self.reconsider_pause();
         let Some(reason) = self.reason_for_full_backup() else {
             self.jobs.full_due_since = None;
+            self.jobs.full_turn_at = None;
             return None;
         };
         let now = self.now();
         let due_since = *self.jobs.full_due_since.get_or_insert(now);
+        let turn_at = due_since + self.wait_for_full_backup(reason)?;
+        self.jobs.full_turn_at = Some(turn_at);
+        (self.admits_backup() && now >= turn_at).then_some(Job::Full(reason))
+    }
+
+    /// How long this unit leaves a full backup to the others, or waits until theirs have ended.
+    fn wait_for_full_backup(&self, reason: FullReason) -> Option<Duration> {
         let db_bytes = self.member.as_ref()?.db_bytes;
         let turn = FULL_TURN + Duration::from_secs(db_bytes / SLOW_BYTES_PER_SECOND);
         let turns = if self.is_in_charge() { 0 } else { self.rank().before + 1 };
-        (now >= due_since + turn * turns).then_some(Job::Full(reason))
+        let mut wait = turn * turns;
+        if self.is_built_in() && reason == FullReason::Scheduled {
+            let turn = BUILT_IN_TURN + Duration::from_secs(db_bytes / BUILT_IN_BYTES_PER_SECOND);
+            wait += turn * self.place_among_voters();
+        }
+        Some(wait)
+    }
+
+    /// How many voters have a lower ID. Unlike the ranks, this order does not change with an election, so units with
+    /// built-in stores keep their distance.
+    fn place_among_voters(&self) -> u32 {
+        let Some(member) = &self.member else { return 0 };
+        member.voters.iter().filter(|voter| **voter < member.id).count() as u32
+    }
+
+    pub fn note_memory(&mut self, memory: Memory) {
+        self.jobs.memory = Some(memory);
     }
 
     /// The job of a drill, if one is due and this unit's turn has come. The raft leader has enough to do, so its unit
     /// comes last. `has_key` says that this unit can decrypt new backups, or that they are not encrypted.
     pub fn due_drill(&mut self, has_key: bool) -> Option<Job> {
-        if !(has_key && self.can_drill() && self.needs_drill()) {
+        let is_due = has_key && self.can_drill() && self.needs_drill();
+        let lacking =
+            self.jobs.memory.filter(|memory| is_due && memory.available_bytes < memory.member_bytes);
+        self.jobs.drill_needs_memory_bytes = lacking.map(|memory| memory.member_bytes);
+        if !is_due || lacking.is_some() {
             self.jobs.drill_due_since = None;
             return None;
         }
         let now = self.now();
         let due_since = *self.jobs.drill_due_since.get_or_insert(now);
-        (now >= due_since + DRILL_TURN * self.rank().after).then_some(Job::Drill)
+        let turns = if self.is_built_in() { self.place_among_voters() } else { self.rank().after };
+        (now >= due_since + DRILL_TURN * turns).then_some(Job::Drill)
     }
 
     /// The job of reading back, if a round is due or under way and this unit writes the change log.
@@ -153,12 +204,23 @@ impl Coordinator {
 
     fn reason_for_full_backup(&self) -> Option<FullReason> {
         let (view, member) = self.ready()?;
+        if self.saved.is_paused() {
+            return None;
+        }
         let Some(full) = view.own_full() else { return Some(FullReason::First) };
+        if self.is_log_half_full(&full) {
+            return Some(FullReason::ShortOfSpace);
+        }
         if self.jobs.fulls_taken_at.first().is_some_and(|at| self.now() < *at + FULLS_APART) {
             return None;
         }
         let Some(manifest) = &view.manifest else { return Some(FullReason::DamagedManifest) };
-        if view.full_due.is_some_and(|due| due <= self.time().latest) {
+        if self.is_log_blocked() {
+            return Some(FullReason::ShortOfSpace);
+        }
+        // A scheduled backup into the built-in store waits for its turn, which must not delay the repair of a gap.
+        let is_urgent = self.is_built_in() && self.has_hole();
+        if !is_urgent && view.full_due.is_some_and(|due| due <= self.time().latest) {
             return Some(FullReason::Scheduled);
         }
         if !self.settings.has_log() && full.timeline.era < Some(self.era()) {
@@ -234,6 +296,9 @@ impl Coordinator {
     /// Whether the store leads to the present revision, from a full backup whose drill would count.
     fn can_drill(&self) -> bool {
         let Some((view, member)) = self.ready() else { return false };
+        if self.saved.is_paused() {
+            return false;
+        }
         if self.settings.has_log() && (view.lineage != Some(Lineage::Proved) || self.has_hole()) {
             return false;
         }

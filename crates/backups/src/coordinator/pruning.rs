@@ -6,7 +6,7 @@ use etcd_charm_rules::world::retention::Retention;
 use super::Coordinator;
 use super::saved_state::SavedState;
 use crate::catalog::deletion::Pruning;
-use crate::catalog::retention::{Expired, Policy};
+use crate::catalog::retention::{Drilled, Expired, Policy};
 use crate::catalog::{Manifests, Source};
 use crate::time::Timestamp;
 
@@ -23,7 +23,7 @@ pub(super) fn policy(
         start: now - retention.log_window(),
         tiers: retention.tiers,
         now,
-        encrypts: !settings.recipients.is_empty(),
+        drilled: if settings.recipients.is_empty() { Drilled::Any } else { Drilled::Encrypted },
     }
 }
 

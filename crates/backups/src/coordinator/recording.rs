@@ -46,7 +46,8 @@ impl Coordinator {
 
     /// Where the recorder starts; `None` if this unit should not record now.
     pub fn where_to_start(&self) -> Option<Start> {
-        if self.member.is_none() || !self.settings.has_log() || self.is_superseded() {
+        if self.member.is_none() || !self.settings.has_log() || self.is_superseded() || self.saved.is_paused()
+        {
             return None;
         }
         // Without a tip to continue, the new timeline needs a new full backup, so recording ahead is of no use. The

@@ -40,6 +40,8 @@ impl Coordinator {
             pending_retention: self.pending_retention(),
             lost_writes: self.lost_writes(),
             store_check: self.store_check(),
+            oldest_backup_s: self.saved.store.oldest.map(|full| full.id.at.as_secs()),
+            drill_needs_memory_bytes: self.jobs.drill_needs_memory_bytes,
         }
     }
 
@@ -56,11 +58,13 @@ impl Coordinator {
     fn figures(&self) -> Figures {
         let full = self.view().and_then(View::own_full);
         let drill = if self.can_judge_store() { self.last_drill() } else { None };
+        // A pause is only a warning, and a long lag raises a critical alert.
+        let is_paused = self.saved.is_paused();
         Figures {
             backup_s: full.map(|full| self.local_seconds(full.id.at)),
             due_s: self.full_backup_due().map(|due| self.local_seconds(due)),
-            behind_s: self.saved.lag.at_least().as_secs(),
-            is_lag_known: self.settings.has_log() && self.is_lag_known(),
+            behind_s: if is_paused { 0 } else { self.saved.lag.at_least().as_secs() },
+            is_lag_known: self.settings.has_log() && !is_paused && self.is_lag_known(),
             is_lost: self.misses_backups() || self.is_marked_lost(),
             drill: drill.map(|drill| (self.local_seconds(drill.at), drill.has_passed)),
         }
@@ -104,7 +108,9 @@ impl Coordinator {
             return "off".to_owned();
         }
         let lag = &self.saved.lag;
-        let state = if lag.at_least() >= BEHIND_AFTER {
+        let state = if self.saved.is_paused() {
+            "paused".to_owned()
+        } else if lag.at_least() >= BEHIND_AFTER {
             format!("{} behind", lasting(lag.at_least().as_secs()))
         } else if lag.at_most(self.now()).is_some_and(|lag| lag < UNCONFIRMED_MAX) {
             "current".to_owned()

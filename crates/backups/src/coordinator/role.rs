@@ -166,6 +166,10 @@ impl Coordinator {
         if has_had_writer(&findings.view) && member.voters.len() > 1 {
             turns += 1;
         }
+        // No other unit writes to the built-in store.
+        if self.is_built_in() {
+            turns = 0;
+        }
         !findings.misses_backups && findings.at >= vacant_since + TURN * turns
     }
 

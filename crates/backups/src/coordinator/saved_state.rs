@@ -12,7 +12,9 @@ use super::lag::Lag;
 use super::previous_stores::PreviousStore;
 use super::retention_delay::RetentionDelay;
 use super::reversion::Reversion;
+use super::space::Pause;
 use super::store_check::StoreAccess;
+use crate::built_in::limit::Shortage;
 use crate::catalog::Source;
 use crate::catalog::retention::Window;
 use crate::format::names::{Full, Origin, Point, Segment, TimelineId, Tip};
@@ -126,6 +128,8 @@ pub struct KnownStore {
     /// The last complete listing's warning about losses, or about backups that were left in a previous store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) losses: Option<LastingTrouble>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) pause: Option<Pause>,
     /// The options with which the service last started. Unlike the other fields, this one outlasts a change of store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) retention: Option<Retention>,
@@ -177,7 +181,30 @@ impl SavedState {
         }
     }
 
+    /// Why the built-in store is paused, if it is.
+    pub(crate) fn shortage(&self) -> Option<Shortage> {
+        match self.store.pause? {
+            Pause::Active(shortage) => Some(shortage),
+            Pause::CatchingUp => None,
+        }
+    }
+
+    /// Whether the built-in store records nothing at present, for lack of space.
+    pub fn is_paused(&self) -> bool {
+        self.shortage().is_some()
+    }
+
+    /// Whether the built-in store is paused, or still lacks the writes from a pause.
+    pub fn was_paused(&self) -> bool {
+        self.store.pause.is_some()
+    }
+
     fn remember_previous_store(&mut self, settings: &Settings) {
+        // Another store's backups do not belong on each unit's root disk.
+        if settings.location.is_built_in() {
+            self.previous_stores.clear();
+            return;
+        }
         self.previous_stores.retain(|store| store.location != settings.location.to_string());
         let Some(location) = self.store.place.strip_suffix(&format!(" {}", settings.source)) else { return };
         // Earlier versions saved only the oldest backup.

@@ -1,5 +1,6 @@
 //! Who does what when, and what is reported. The simulation has the cases that take several units and faults.
 
+mod built_in;
 mod retention;
 mod verdict;
 

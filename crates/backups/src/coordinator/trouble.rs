@@ -14,6 +14,7 @@ use etcd_charm_rules::world::limits::{BACKUP_OVERDUE_S, LOG_FAR_BEHIND_S};
 use super::Coordinator;
 use super::jobs::DRILL_INTERVAL;
 use super::lineage::{MISSING, SUPERSEDED};
+use crate::built_in::limit::{REMEDY, Shortage};
 use crate::catalog::flaws::Flaw;
 use crate::time::Timestamp;
 
@@ -78,6 +79,8 @@ pub(crate) struct Cause(Option<String>);
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub(crate) enum Warning {
     TaskFails(String),
+    #[display("paused, because {_0}: {REMEDY}")]
+    Paused(Shortage),
     /// Trouble that may date from before the service's start.
     Remembered(LastingTrouble),
     #[display("this unit's member does not respond")]
@@ -140,6 +143,8 @@ impl Coordinator {
             Some(Critical::BackupsLost)
         } else if self.is_superseded() {
             Some(Critical::Superseded)
+        } else if self.saved.is_paused() {
+            None
         } else if is_far_behind && self.lacks_full_backup() {
             Some(Critical::NoFullBackup(cause))
         } else if is_far_behind {
@@ -154,6 +159,9 @@ impl Coordinator {
     }
 
     fn warning(&self, failure: Option<&Failure<'_>>, no_key: Option<&str>) -> Option<Warning> {
+        if let Some(shortage) = self.saved.shortage() {
+            return Some(Warning::Paused(shortage));
+        }
         if let Some(failure) = failure
             && self.is_reported(failure)
         {
@@ -215,6 +223,10 @@ impl Coordinator {
         if self.jobs.drill_due_since.is_some_and(|since| self.now() > since + DRILL_INTERVAL) {
             return true;
         }
+        let waits = self.jobs.drill_due_since.is_some() || self.jobs.drill_needs_memory_bytes.is_some();
+        if self.is_built_in() && waits {
+            return false;
+        }
         let Some(drill) = self.last_drill() else { return false };
         has_key && self.time().earliest > drill.at + 2 * DRILL_INTERVAL
     }
@@ -234,12 +246,15 @@ impl Coordinator {
 
     /// When the next full backup is due, if this unit can tell.
     pub(super) fn full_backup_due(&self) -> Option<Timestamp> {
-        if !self.can_judge_store() || self.lacks_full_backup() {
+        if !self.can_judge_store() || self.lacks_full_backup() || self.saved.is_paused() {
             return None;
         }
         // A history that has just been continued from an early tip may not have the last backup.
         let view = self.view()?;
-        Some(view.full_due?.max(view.full_taken))
+        let due = view.full_due?.max(view.full_taken);
+        // No other unit takes this backup in the meantime, so it is due only when this unit's turn comes.
+        let turn_at = self.jobs.full_turn_at.filter(|_| self.is_built_in());
+        Some(turn_at.map_or(due, |at| due.max(self.saved.wall_time(at, self.time().earliest))))
     }
 }
 

@@ -8,7 +8,7 @@ use etcd_charm_rules::world::backups::Settings;
 
 use super::lineage::Lineage;
 use super::saved_state::SavedState;
-use crate::catalog::flaws::{self, Flaw};
+use crate::catalog::flaws::{self, Flaw, FlawKind};
 use crate::catalog::history::{self, History, Span};
 use crate::catalog::{Manifest, Source};
 use crate::format::names::{Drill, Full, TimelineId, Tip};
@@ -27,6 +27,8 @@ pub(crate) struct View {
     pub accepted: Vec<i64>,
     /// The flaws within the window, and whatever is not listed of it.
     pub flaws: Vec<Flaw>,
+    /// Those of `flaws` that are no loss in a built-in store.
+    excused: Vec<Flaw>,
     /// How many full backups are not encrypted, although new ones are.
     pub plain: usize,
     /// When the last full backup of any history was taken.
@@ -106,14 +108,29 @@ impl View {
         view
     }
 
+    /// Excuses the two kinds of gap that a built-in store gets in normal operation. One opens between two timelines whenever etcd
+    /// compacts while the machine is off or the store is paused. And a full backup can overtake the segments after
+    /// revision `sent`, which still wait for space.
+    pub fn excuse_gaps(&mut self, source: &Source, sent: Option<i64>) {
+        let is_excused = |flaw: &&Flaw| {
+            let was_recorded = source.timelines.iter().any(|timeline| {
+                let first = timeline.origin.map_or(0, |origin| origin.tip.revision);
+                timeline.id.is_proved() && (first..timeline.highest()).contains(&flaw.after)
+            });
+            flaw.kind == FlawKind::Hole && (!was_recorded || sent.is_some_and(|sent| flaw.after >= sent))
+        };
+        self.excused = self.flaws.iter().filter(is_excused).cloned().collect();
+    }
+
     /// The flaws, once they can be told from what is merely not listed.
     pub fn known_flaws(&self) -> &[Flaw] {
         if self.is_partial { &[] } else { &self.flaws }
     }
 
-    /// The known flaws that the operator has not accepted.
+    /// The known losses that the operator has not accepted.
     pub fn open_flaws(&self) -> impl Iterator<Item = &Flaw> {
-        self.known_flaws().iter().filter(|flaw| !self.accepted.contains(&flaw.after))
+        let losses = self.known_flaws().iter().filter(|flaw| !self.excused.contains(flaw));
+        losses.filter(|flaw| !self.accepted.contains(&flaw.after))
     }
 
     /// The highest revision that can be restored; 0 if there is none.

@@ -236,6 +236,11 @@ pub struct Sums {
 }
 
 impl Segment {
+    /// Whether a restore from this full backup may need the segment.
+    pub(crate) fn follows(&self, full: &Full) -> bool {
+        (self.timeline, self.last.revision) > (full.timeline, full.id.revision)
+    }
+
     pub fn parse(timeline: TimelineId, name: &str) -> Option<Segment> {
         let (stem, is_encrypted) = stem(name)?;
         let parts: Vec<&str> = stem.split('-').collect();

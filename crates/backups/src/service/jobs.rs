@@ -8,8 +8,9 @@ use etcd_charm_ports::host::directory::ScratchDir;
 use super::lister::Lister;
 use super::shared::{Shared, Task};
 use crate::backup::drill;
-use crate::backup::full::Taker;
+use crate::backup::full::{DoesNotFit, Shortcuts, Taker};
 use crate::backup::read_back::{self, Unread};
+use crate::built_in::lock;
 use crate::catalog::listing::Depth;
 use crate::coordinator::{FullReason, Job};
 use crate::progress::Progress;
@@ -84,6 +85,9 @@ fn due(shared: &Shared, task: Task) -> Option<Job> {
 async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
     // Another unit or an action may have done the job since the last listing.
     lister.audit(Depth::LATEST).await?;
+    if task == Task::Drill {
+        shared.sample_memory().await?;
+    }
     let Some(job) = due(shared, task) else { return Ok(()) };
     let store = &*shared.store()?;
     let client = &shared.client().await?;
@@ -93,8 +97,7 @@ async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
     let path = work.join("service");
     let scratch_dir = ScratchDir::open(&path).with_context(|| format!("cannot create {}", path.display()))?;
     let scratch_dir = scratch_dir.path();
-    let is_scheduled = job == Job::Full(FullReason::Scheduled);
-    let compaction = if is_scheduled { shared.sample_compactions().await } else { None };
+    let shortcuts = shortcuts(shared, job).await;
     let taker = Taker {
         settings,
         store,
@@ -104,14 +107,19 @@ async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
         progress,
         accepts_loss: false,
         applies_retention: false,
-        compaction,
+        shortcuts,
     };
     shared.save()?;
     if let Job::Full(why) = job {
-        let full = shared.note_upload(taker.take().await)?;
+        let taken = shared.note_upload(taker.take().await);
+        if let Some(DoesNotFit { size, .. }) = taken.as_ref().err().and_then(|error| error.downcast_ref()) {
+            shared.coordinator().backup_was_too_large(*size);
+        }
+        let full = taken?;
         tracing::info!("took the full backup {}: {why}", full.id);
         shared.coordinator().took_full();
     } else {
+        let _reading = lock::for_reading(settings).await;
         let programs = &*(shared.places.programs)();
         let version = &client.status().await?.version;
         let rebuild = Rebuild { store, keys: &shared.keys()?, programs, version, scratch_dir, progress };
@@ -123,6 +131,16 @@ async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
     }
     shared.coordinator().list_again();
     lister.list_new().await
+}
+
+/// Only a scheduled backup relies on stored hashes. If the member's metrics cannot be read, the members scan their keys.
+async fn shortcuts(shared: &Shared, job: Job) -> Shortcuts {
+    let sampled = shared.sample_compactions().await.unwrap_or_default();
+    match job {
+        Job::Full(FullReason::Scheduled) => sampled,
+        Job::Full(_) => Shortcuts { compaction: None, ..sampled },
+        Job::Drill | Job::ReadBack => Shortcuts::default(),
+    }
 }
 
 /// Reads objects back for a few seconds. If `unread` is empty, the store is listed to fill it.

@@ -2,9 +2,9 @@
 
 use anyhow::{Context as _, Result};
 
-use super::SECOND;
 use super::lister::Lister;
 use super::shared::{Shared, Task};
+use super::{SECOND, space};
 use crate::backup::prune;
 use crate::catalog::listing::Depth;
 
@@ -13,7 +13,9 @@ pub(super) async fn run(shared: &Shared, lister: &Lister<'_>) {
         if shared.coordinator().begin_pruning() {
             shared.note(Task::Prune, prune(shared, lister).await.context("cannot delete old backups"));
         }
-        tokio::time::sleep(SECOND / 2).await;
+        let kept = space::keep_within_limit(shared, lister).await.context("cannot limit the built-in store");
+        let has_failed = shared.note(Task::Trim, kept).is_none();
+        tokio::time::sleep(if has_failed { 5 * SECOND } else { SECOND / 2 }).await;
     }
 }
 
@@ -26,6 +28,7 @@ async fn prune(shared: &Shared, lister: &Lister<'_>) -> Result<()> {
     let deleted = prune::carry_out(store, &shared.settings, &source, &pruning).await;
     if !pruning.expired.is_empty() {
         lister.audit(Depth::LATEST).await?;
+        space::survey(shared).await?;
     }
     deleted
 }

@@ -69,7 +69,7 @@ pub(super) async fn run(shared: &Shared) {
 async fn record(shared: &Shared, start: Start) -> Result<()> {
     // A kill may have left a segment that the saved state does not know. Its revisions are recorded again.
     shared.tidy_spool()?;
-    shared.spool.check_room(0)?;
+    shared.check_spool(0)?;
     let from = match start {
         Start::From(tip) => Some(tip.revision),
         Start::Present => None,
@@ -153,6 +153,7 @@ impl SegmentWriter<'_> {
         let Some(open) = self.open.take() else { return Ok(()) };
         let Some(timeline) = shared.coordinator().recorded_timeline() else { return Ok(()) };
         let (segment, object) = open.close(timeline, &shared.settings.recipients)?;
+        shared.check_spool(object.len() as u64)?;
         shared.spool.add(&segment, &object)?;
         shared.coordinator().note_recorded(&segment);
         // A saved state that stays behind the store only costs a timeline, at the next start.

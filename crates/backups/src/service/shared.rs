@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anyhow::{Error, Result, ensure};
 use etcd_charm_ports::etcd::Client;
-use etcd_charm_ports::host::files;
+use etcd_charm_ports::host::{files, memory};
 use etcd_charm_ports::paths::backups::SPOOL;
 use etcd_charm_rules::reason::BackupProblem;
 use etcd_charm_rules::world::backups::{BackupReport, LastingTrouble, Settings};
@@ -16,9 +16,10 @@ use etcd_charm_rules::world::backups::{BackupReport, LastingTrouble, Settings};
 use super::recorder::MemberState;
 use super::spool::Spool;
 use super::state_file;
+use crate::backup::agreement::Shortcuts;
 use crate::backup::compactions::Compactions;
 use crate::coordinator::trouble::Failure;
-use crate::coordinator::{Coordinator, Disposition};
+use crate::coordinator::{Coordinator, Disposition, Memory};
 use crate::format::codec::Keys;
 use crate::member;
 use crate::store::{self, Store};
@@ -40,6 +41,7 @@ pub(super) struct Places {
 pub(super) enum Task {
     Member,
     ListNew,
+    Measure,
     Upload,
     Record,
     Full,
@@ -48,6 +50,7 @@ pub(super) enum Task {
     Drill,
     ReadBack,
     Prune,
+    Trim,
 }
 
 /// Since when a task has been failing, and its last error.
@@ -132,13 +135,27 @@ impl Shared {
         self.client.take();
     }
 
-    /// Notes the member's latest compaction, and returns the revision whose stored hashes a backup could compare now.
-    /// A failure is not reported, because the members then scan their keys.
-    pub async fn sample_compactions(&self) -> Option<i64> {
-        let metrics = self.client().await.ok()?.keyspace_metrics().await.ok()?;
+    /// Notes the member's latest compaction, and returns how a scheduled backup could do without a scan now.
+    pub async fn sample_compactions(&self) -> Result<Shortcuts> {
+        let metrics = self.client().await?.keyspace_metrics().await?;
         let mut compactions = self.compactions.borrow_mut();
         compactions.record(self.started.elapsed(), metrics);
-        compactions.revision_to_compare()
+        Ok(Shortcuts {
+            compaction: compactions.revision_to_compare(),
+            // Every unit takes these backups, and nobody has asked for them.
+            scans_only_on_suspicion: self.settings.location.is_built_in() && compactions.is_scan_slow(),
+        })
+    }
+
+    /// Measures the memory, if drills have to wait for it.
+    pub async fn sample_memory(&self) -> Result<()> {
+        if !self.settings.location.is_built_in() {
+            return Ok(());
+        }
+        let member_bytes = self.client().await?.private_memory_bytes().await?;
+        let available_bytes = memory::available_bytes()?;
+        self.coordinator().note_memory(Memory { available_bytes, member_bytes });
+        Ok(())
     }
 
     /// Loads the private keys. Fails if new backups are encrypted and none of the keys opens them.
@@ -215,6 +232,12 @@ impl Shared {
         self.coordinator().report(&all, no_key.as_deref())
     }
 
+    /// Fails if the spool has no room for this many bytes.
+    pub fn check_spool(&self, bytes: u64) -> Result<()> {
+        let usage = self.coordinator().usage();
+        self.spool.check_room(bytes, usage.map_or(u64::MAX, |usage| usage.spool_limit_bytes()))
+    }
+
     /// Deletes the waiting segments that nobody needs.
     pub fn tidy_spool(&self) -> Result<()> {
         let coordinator = self.coordinator();
@@ -238,10 +261,21 @@ impl Shared {
             self.coordinator().note_sent(origin);
         }
         for segment in self.spool.waiting() {
-            if self.coordinator().disposition(&segment) == Disposition::Upload {
-                let uploaded =
-                    self.spool.upload(&segment, self.store()?.writer(&self.settings), source).await;
-                self.note_upload(uploaded)?;
+            if self.coordinator().disposition(&segment) != Disposition::Upload {
+                continue;
+            }
+            let bytes = self.spool.size(&segment);
+            let admission = self.coordinator().admission(&segment, bytes);
+            match admission {
+                Disposition::Keep => break,
+                Disposition::Delete => self.spool.remove(&segment)?,
+                Disposition::Upload => {
+                    let store = self.store()?;
+                    self.note_upload(
+                        self.spool.upload(&segment, store.writer(&self.settings), source).await,
+                    )?;
+                    self.coordinator().note_uploaded(&segment, bytes);
+                }
             }
         }
         Ok(())

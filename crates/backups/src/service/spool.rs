@@ -39,16 +39,20 @@ impl Spool {
         Ok(Spool { directory, waiting: RefCell::new(waiting) })
     }
 
-    /// Fails if the disk has no room for this many bytes, or the spool has reached its limit.
-    pub fn check_room(&self, bytes: u64) -> Result<()> {
+    /// Fails if the disk has no room for this many bytes, or the spool has reached its limit. A store may lower that to
+    /// `limit_bytes`.
+    pub fn check_room(&self, bytes: u64, limit_bytes: u64) -> Result<()> {
         room::check(&self.directory, bytes)?;
         let used: u64 = self.waiting.borrow().values().sum();
-        ensure!(used < BYTES_MAX, "{} MiB of the change log are waiting to be uploaded", BYTES_MAX >> 20);
+        ensure!(
+            used < BYTES_MAX.min(limit_bytes),
+            "{} MiB of the change log are waiting to be uploaded",
+            used >> 20
+        );
         Ok(())
     }
 
     pub fn add(&self, segment: &Segment, object: &[u8]) -> Result<()> {
-        self.check_room(object.len() as u64)?;
         record::write_file(self.path(segment), object, 0o600)?;
         self.waiting.borrow_mut().insert(*segment, object.len() as u64);
         Ok(())
@@ -61,6 +65,11 @@ impl Spool {
     /// The waiting segments, oldest first.
     pub fn waiting(&self) -> Vec<Segment> {
         self.waiting.borrow().keys().copied().collect()
+    }
+
+    /// The size of a waiting segment.
+    pub fn size(&self, segment: &Segment) -> u64 {
+        self.waiting.borrow().get(segment).copied().unwrap_or(0)
     }
 
     pub fn remove(&self, segment: &Segment) -> Result<()> {

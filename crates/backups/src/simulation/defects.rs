@@ -50,6 +50,8 @@ pub enum Defect {
     OtherVotersAreNotAsked,
     DivergenceIsNotRecorded,
     LaggingMemberKeepsUploading,
+    UploadsIgnoreTheLimit,
+    TrimmingIgnoresReaders,
 }
 
 /// Faults that bring a defect to light, and the lie that it then tells.
@@ -72,6 +74,8 @@ impl Trap {
         let after_wrong_clock = [Clock(0, -60_000), idle(5), Heal, Hours(2), busy(40)];
         let day = [busy(10), Hours(6), Hours(6), Hours(6), Hours(6), Hours(6)];
         let restored = [busy(5), Hours(6), Hours(6), Hours(6), Restore, busy(30)];
+        let built_in = Deployment { is_built_in: true, ..ONE_UNIT };
+        let long_read = [busy(40), ReadStores, busy(90), Calm];
         match defect {
             Defect::ReplaySkipsARevision => Trap::new(Lie::Mixture, ONE_UNIT, &[busy(15)]),
             Defect::ListCallsHolesRestorable => Trap::new(Lie::NotRestorable, ONE_UNIT, &unrecorded),
@@ -120,6 +124,8 @@ impl Trap {
             Defect::LaggingMemberKeepsUploading => {
                 Trap::new(Lie::HeldBack, THREE_UNITS, &[busy(5), Calm, Lag(0), busy(90), Calm])
             }
+            Defect::UploadsIgnoreTheLimit => Trap::new(Lie::Overgrown, built_in, &long_read),
+            Defect::TrimmingIgnoresReaders => Trap::new(Lie::Deleted, built_in, &long_read),
             Defect::WellUnlessCritical => Trap::new(Lie::FalseGreen, ONE_UNIT, &outage),
             Defect::CriticalUnlessWell => Trap::new(Lie::FalseRed, ONE_UNIT, &unrecorded),
             Defect::ServiceStaysStopped => {

@@ -30,8 +30,12 @@ pub enum Fault {
     /// One object of this unit's store cannot be deleted, until another is held.
     Hold(usize),
     LoseAnswers,
-    /// Full backups fail.
+    /// Full backups fail. Other programs fill the disks of built-in stores.
     FillStores,
+    /// A full backup no longer fits into a built-in store.
+    GrowDatabase,
+    /// An action reads each built-in store.
+    ReadStores,
     /// The operator makes the window thirty times as long.
     LengthenWindow,
     /// The operator sets an option by mistake, and corrects it at the next calm.

@@ -3,6 +3,7 @@
 //! A check that does not hold is a [`Lie`], unless one of the named excuses applies. Both are counted. Each excuse
 //! weakens a promise, so a new or wider one needs a commit of its own that says which.
 
+mod built_in;
 mod clocks;
 mod divergence;
 mod health;
@@ -37,6 +38,8 @@ pub struct Oracle {
     detectable_for: Duration,
     /// The cluster has been set back at some time.
     was_reverted: bool,
+    /// For each store, how many backups operators have requested. Those need no running service.
+    requested_backups: Vec<u64>,
 }
 
 impl Oracle {
@@ -48,6 +51,7 @@ impl Oracle {
             clocks: WrongClocks::default(),
             detectable_for: Duration::ZERO,
             was_reverted: false,
+            requested_backups: vec![0; scenario.deployment.stores],
             troubles: Troubles::new(scenario.deployment.units),
         }
     }
@@ -71,6 +75,9 @@ impl Oracle {
     pub fn note(&mut self, stage: &Stage, services: &[Service], fault: Fault) {
         self.clocks.note(stage, services, fault);
         self.troubles.note(stage, fault);
+        if let Fault::CreateBackup(unit) = fault {
+            self.requested_backups[stage.shelf_of(unit)] += 1;
+        }
         self.was_reverted |= matches!(fault, Fault::SetBack(..) | Fault::RevertDisks(_));
         if stage.etcd.diverged.is_none() {
             self.detectable_for = Duration::ZERO;

@@ -92,6 +92,7 @@ impl Run {
             }
             self.oracle.check_divergence(&self.stage);
             self.oracle.check_health(&self.stage, &self.services);
+            self.oracle.check_built_in_stores(&self.stage, &self.services);
             if self.mode == Mode::Narrated {
                 println!("{} revision {}", self.stage.now, self.stage.etcd.living().revision());
                 for service in &self.services {
@@ -211,6 +212,8 @@ impl Run {
             }
             Fault::LoseAnswers => stage.store_rules.loses_answers = true,
             Fault::FillStores => stage.store_rules.is_full = true,
+            Fault::GrowDatabase => stage.store_rules.has_large_database = true,
+            Fault::ReadStores => stage.store_rules.is_read = true,
             Fault::LengthenWindow => {
                 let window = (stage.options.window * 30).min(365 * DAY);
                 self.configure(Deployment { window, ..self.stage.options });
@@ -367,6 +370,8 @@ impl Run {
         self.gather();
         self.stage.store_rules.loses_answers = false;
         self.stage.store_rules.is_full = false;
+        self.stage.store_rules.has_large_database = false;
+        self.stage.store_rules.is_read = false;
         let stays_stopped = self.stage.has(Defect::ServiceStaysStopped);
         for unit in 0..self.services.len() {
             if !self.stage.machines[unit].is_on {

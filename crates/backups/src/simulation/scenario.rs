@@ -27,10 +27,19 @@ pub struct Deployment {
     pub tiers: Tiers,
     pub window: Duration,
     pub has_recipients: bool,
+    /// Each unit has a built-in store on a [small disk](super::small_disk).
+    pub is_built_in: bool,
 }
 
-pub const ONE_UNIT: Deployment =
-    Deployment { units: 1, stores: 1, keep: 2, tiers: Tiers::NONE, window: DAY, has_recipients: true };
+pub const ONE_UNIT: Deployment = Deployment {
+    units: 1,
+    stores: 1,
+    keep: 2,
+    tiers: Tiers::NONE,
+    window: DAY,
+    has_recipients: true,
+    is_built_in: false,
+};
 pub const THREE_UNITS: Deployment = Deployment { units: 3, ..ONE_UNIT };
 
 #[derive(Debug, Clone)]
@@ -118,6 +127,25 @@ impl Scenario {
             faults.extend(draw_slip(&mut random, deployment.units));
         }
         Scenario { deployment, faults, timing: seed }
+    }
+
+    /// The same seed with built-in stores. A local directory has none of a remote store's faults, so a lack of space,
+    /// readers and more writes take their places.
+    pub fn draw_built_in(seed: u64) -> Scenario {
+        let Scenario { deployment, faults, timing } = Scenario::draw(seed);
+        let localized = |fault| match fault {
+            Fault::Link(..) | Fault::Hold(_) => Fault::ReadStores,
+            Fault::WriteOnce(_) | Fault::Empty(_) => Fault::GrowDatabase,
+            Fault::Store(_) | Fault::LoseAnswers | Fault::LoseObject(_) | Fault::LoseLastSegment(_) => {
+                faults::busy(60)
+            }
+            other => other,
+        };
+        Scenario {
+            deployment: Deployment { stores: deployment.units, is_built_in: true, ..deployment },
+            faults: faults.into_iter().map(localized).collect(),
+            timing,
+        }
     }
 
     /// Leaves out every fault without which the same kind of lie is still told.

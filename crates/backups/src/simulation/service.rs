@@ -194,6 +194,7 @@ impl Service {
             process.coordinator.tick(turn.now());
             turn.poll_member(process);
             turn.list(process);
+            rounds.extend(turn.keep_within_limit(process));
             turn.record(process);
             turn.upload(process);
             turn.jobs(process);

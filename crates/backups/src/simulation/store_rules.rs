@@ -19,6 +19,10 @@ pub struct StoreRules {
     pub loses_answers: bool,
     /// There is no room for a full backup.
     pub is_full: bool,
+    /// A full backup is too large for a built-in store.
+    pub has_large_database: bool,
+    /// An action holds the lock of each built-in store.
+    pub is_read: bool,
 }
 
 pub fn refusal() -> Error {

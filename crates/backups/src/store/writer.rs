@@ -22,6 +22,10 @@ use crate::room;
 const PARALLEL_PARTS: usize = 3;
 /// Slower parts are sent one at a time, because they could time out if they shared the bandwidth.
 const FAST_PART: Duration = Duration::from_secs(5);
+/// An unfinished file on a share may belong to another machine, whose clock can differ.
+const LEFT_OVER_AFTER: Duration = Duration::from_hours(24);
+/// In the built-in store such a file takes the place of history, and only this machine writes there.
+const BUILT_IN_LEFT_OVER_AFTER: Duration = Duration::from_mins(10);
 
 /// Writes and deletes the objects of one application.
 #[derive(Clone, Copy)]
@@ -60,18 +64,30 @@ impl Writer<'_> {
 
     /// Whether the store is a directory on which nothing is mounted, so that a share may be missing there.
     pub async fn may_be_unmounted(&self) -> Result<bool> {
+        if self.settings.location.is_built_in() {
+            return Ok(false);
+        }
         Ok(self.in_directory(|directory, _| Ok(room::is_mounted(&directory))).await? == Some(false))
     }
 
     /// Fails if the store is a directory that is read-only or full. Nothing stays in it.
     pub(crate) async fn check_directory(&self) -> Result<()> {
-        let quota_bytes = self.settings.quota_bytes;
         let check = move |directory: PathBuf, own: PathBuf| {
             let folder = if own.is_dir() { &own } else { &directory };
-            tempfile::tempfile_in(folder)
-                .with_context(|| format!("cannot write to {}", directory.display()))?;
-            room::check_for_good(&directory, 0, quota_bytes)
+            tempfile::tempfile_in(folder).with_context(|| format!("cannot write to {}", directory.display()))
         };
+        self.in_directory(check).await?;
+        self.check_room(0).await
+    }
+
+    /// Fails if the store is a directory that lacks room for this many bytes. The built-in store's limit keeps its
+    /// reserve, and does not count the temporary files on the same disk against it.
+    async fn check_room(&self, bytes: u64) -> Result<()> {
+        if self.settings.location.is_built_in() {
+            return Ok(());
+        }
+        let quota_bytes = self.settings.quota_bytes;
+        let check = move |directory: PathBuf, _| room::check_for_good(&directory, bytes, quota_bytes);
         self.in_directory(check).await.map(drop)
     }
 
@@ -87,9 +103,7 @@ impl Writer<'_> {
     /// Fails if the store is a directory that lacks this application's folder, or room for this many bytes.
     async fn prepare(&self, bytes: u64) -> Result<()> {
         self.check_folder().await?;
-        let quota_bytes = self.settings.quota_bytes;
-        let check = move |directory: PathBuf, _| room::check_for_good(&directory, bytes, quota_bytes);
-        self.in_directory(check).await.map(drop)
+        self.check_room(bytes).await
     }
 
     pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
@@ -177,9 +191,12 @@ impl Writer<'_> {
     }
 
     /// Tidies this application's folder in a directory. Empty folders go, and so does what writers that were killed
-    /// over a day ago have left: the library writes to `NAME#1` first.
+    /// have left: the library writes to `NAME#1` first.
     pub async fn sweep(&self) -> Result<()> {
-        let sweep = |_, own: PathBuf| {
+        let age =
+            if self.settings.location.is_built_in() { BUILT_IN_LEFT_OVER_AFTER } else { LEFT_OVER_AFTER };
+        let is_left_over = move |path: &PathBuf| is_older(path, age);
+        let sweep = move |_, own: PathBuf| {
             for timeline in entries(&own)?.0.iter().map(|name| own.join(name)) {
                 for folder in ["full", "log"].map(|name| timeline.join(name)) {
                     let names = directory::first_names(&folder, PAGE, |name| name.contains('#'))?;
@@ -235,9 +252,9 @@ struct SentPart {
     begun: Instant,
 }
 
-fn is_left_over(path: &std::path::Path) -> bool {
+fn is_older(path: &std::path::Path, age: Duration) -> bool {
     let changed = path.metadata().and_then(|found| found.modified());
-    changed.is_ok_and(|changed| changed.elapsed().is_ok_and(|age| age > Duration::from_secs(86_400)))
+    changed.is_ok_and(|changed| changed.elapsed().is_ok_and(|elapsed| elapsed > age))
 }
 
 fn part(content: impl Read, length: u64) -> Result<Vec<u8>> {

@@ -159,7 +159,7 @@ pub(super) fn typable(bytes: &[u8]) -> Option<&str> {
 }
 
 /// A blank and a parameter, quoted for a shell.
-fn parameter(name: &str, bytes: &[u8]) -> Option<String> {
+pub fn parameter(name: &str, bytes: &[u8]) -> Option<String> {
     let text = typable(bytes)?;
     // Juju reads a parameter as YAML, to which `session:` is a map, and `2024` or `no` are no text.
     let is_plain = text.chars().all(|sign| sign.is_ascii_alphanumeric() || "/-_.,".contains(sign))

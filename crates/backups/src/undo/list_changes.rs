@@ -91,6 +91,8 @@ pub struct Listing {
     pub revision_before: Option<i64>,
     /// The command that undoes that mistake.
     pub next: Option<String>,
+    /// The change log has a gap within the period.
+    pub has_hole: bool,
 }
 
 impl Listing {
@@ -119,5 +121,5 @@ pub async fn run(
     reader.each_revision(&source.name, &found.segments, |revision| changes.add(&revision)).await?;
     let segments = plan.iter().flat_map(|it| &it.segments).chain(&found.segments);
     let diffs = stored_values::read_fields(reader, &source.name, segments, changes.requested_fields()).await;
-    Ok(changes.describe(&found, diffs, wording))
+    Ok(Listing { has_hole: found.before_hole.is_some(), ..changes.describe(&found, diffs, wording) })
 }

@@ -117,6 +117,13 @@ impl Client {
         })
     }
 
+    /// The memory that the server holds apart from mapped files, such as its database.
+    pub async fn private_memory_bytes(&self) -> Result<u64> {
+        let text = self.metrics().await?;
+        let obtained = number(&text, "go_memstats_sys_bytes")?;
+        Ok(obtained.saturating_sub(number(&text, "go_memstats_heap_released_bytes")?))
+    }
+
     /// Counts the leases, for which etcd has no metric.
     pub async fn lease_count(&self) -> Result<usize> {
         Ok(self.call("lease list", async |mut client| client.leases().await).await?.leases().len())

@@ -4,20 +4,23 @@
 //! While anything that the settings need is unreadable or invalid, the service keeps those that it has. Only its
 //! era still follows a recovery: no service may see a recovered member with the era of the old majority.
 
+pub mod built_in;
 pub(crate) mod encryption;
 pub mod notices;
+pub mod other_units;
 pub mod refused_store;
 pub mod verdict;
 
 use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::quota_bytes;
+use etcd_charm_ports::host::DaemonState;
 use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::times;
 
 use crate::decide::Next;
 use crate::decide::daemon::Wanted;
 use crate::event::{Event, LeavingHook};
-use crate::options::{KeyPlace, Options};
+use crate::options::{BackupDirectory, KeyPlace, Options};
 use crate::reason::{BackupTrouble, Short, Warning};
 use crate::relations::azure::{self, Container};
 use crate::relations::object_storage::{Secret, StoreKind, secret_id};
@@ -25,8 +28,8 @@ use crate::relations::s3::{self, Bucket};
 use crate::relations::{Changes, Endpoint};
 use crate::state::recovery::Recovery;
 use crate::step::{Step, StepKind};
-use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, WAITING_S};
-use crate::world::{Reading, Related, World, recoveries};
+use crate::world::backups::{Location, PrivateKeys, Settings, WAITING_S};
+use crate::world::{Host, Reading, Related, World, recoveries};
 
 /// Why the service's settings cannot be known now.
 enum Unsettled {
@@ -52,7 +55,12 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     }
     let start = |settings| Step::StartBackupService(Box::new(settings));
     let settings = have.and_then(|have| have.settings.as_ref());
-    wanted.next(w, have.map(|have| &have.state), settings, start, Step::RemoveBackupService)
+    // Starting the service again creates the directory, and lets its sandbox write there.
+    let has_lost_directory = built_in::is_in_use(&w.host) && w.host.daemons.built_in.folders.is_none();
+    let state =
+        have.map(|have| DaemonState { is_set_up: have.state.is_set_up && !has_lost_directory, ..have.state });
+    let may_be_mistake = !w.event.is_leaving() && !built_in::is_being_turned_off(w);
+    wanted.next(w, state.as_ref(), settings, start, Step::RemoveBackupService { may_be_mistake })
 }
 
 /// The service's settings with the era of this unit's member, which must follow a recovery whatever else is unknown.
@@ -84,12 +92,15 @@ pub(crate) fn drop_s(w: &World) -> Option<u64> {
     w.host.daemons.waiting_log_s.map(|since_s| since_s + WAITING_S)
 }
 
-/// Whether the service gives no rule anything to do or to report.
-pub(crate) fn is_steady(service: &BackupService, now_s: u64) -> bool {
-    service.state.is_set_up && service.trouble(now_s).is_none()
+/// Whether the service gives no rule anything to do or to report. A pause can last for months, so the fast path only
+/// checks that it has neither begun nor ended.
+pub(crate) fn is_steady(host: &Host, now_s: u64) -> bool {
+    let Some(service) = &host.daemons.backups else { return true };
+    let has_trouble = service.trouble(now_s).is_some() && !service.is_paused(now_s);
+    service.state.is_set_up && !has_trouble && !built_in::has_work(host)
 }
 
-/// Whether the operator has asked for backups: the service is there, or a store is configured, even an unusable one.
+/// Whether there should be backups: the service is there, or a store is selected, even an unusable one.
 pub(crate) fn are_expected(w: &World) -> bool {
     w.host.daemons.backups.is_some() || !matches!(location(w), Ok(None) | Err(Unsettled::Explained))
 }
@@ -106,8 +117,13 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
         report,
         summary: Short::new("the backup service cannot be configured"),
     });
-    let trouble =
-        failed.or_else(unsettled).or_else(|| reported(w)).or_else(|| missing_key(w)).or_else(waiting)?;
+    if let Some(trouble) = failed.or_else(unsettled) {
+        return Some(Warning::Backups { trouble });
+    }
+    if w.host.daemons.backups.as_ref().is_some_and(|service| service.is_paused(w.now_s)) {
+        return Some(Warning::BackupsPaused { application: w.unit.application().to_owned() });
+    }
+    let trouble = reported(w).or_else(|| missing_key(w)).or_else(waiting)?;
     Some(Warning::Backups { trouble })
 }
 
@@ -151,16 +167,18 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         _ => {}
     }
     let Some(location) = location(w)? else { return Ok(Wanted::Nothing) };
+    if location.is_built_in() && built_in::awaits_member(w) {
+        return Ok(Wanted::Unchanged);
+    }
     let Options { backups: options, quota_backend_bytes, .. } =
         w.options.as_ref().or(Err(Unsettled::Explained))?;
-    let (relation, cluster) =
-        w.peers.relation.as_ref().zip(w.peers.cluster.cluster).ok_or(Unsettled::Explained)?;
+    let source = source(w).ok_or(Unsettled::Explained)?;
+    let cluster = w.peers.cluster.cluster.ok_or(Unsettled::Explained)?;
     // The service of a member that a recovery has replaced must not pass for one of the recovered cluster.
     if recoveries::may_predate_recovery(&w.peers, &w.host) {
         return Err(Unsettled::Explained);
     }
     let agreed = &w.peers.cluster;
-    let model: String = w.model.chars().take(8).collect();
     let keys = match &options.identity {
         // A key that cannot be read must neither keep the service from taking backups, nor cost it the one it has.
         Some(KeyPlace::Secret(id)) => {
@@ -169,7 +187,7 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         Some(KeyPlace::File(_)) | None => None,
     };
     let settings = Settings {
-        source: format!("{}-{model}-{}", w.unit.application(), relation.number()),
+        source,
         cluster,
         era: era(w),
         salt: Secret(agreed.token.clone().unwrap_or_default()),
@@ -187,6 +205,12 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
     };
     let names_file = matches!(options.identity, Some(KeyPlace::File(_)));
     Ok(Wanted::With(if names_file { with_key_file(w, settings) } else { settings }))
+}
+
+/// The name of this application's folder in a store; `None` without the peer relation.
+fn source(w: &World) -> Option<String> {
+    let model: String = w.model.chars().take(8).collect();
+    Some(format!("{}-{model}-{}", w.unit.application(), w.peers.relation.as_ref()?.number()))
 }
 
 fn certificates_digest(w: &World) -> String {
@@ -218,17 +242,22 @@ fn missing_key(w: &World) -> Option<BackupTrouble> {
 
 /// The store, if there is one.
 fn location(w: &World) -> Result<Option<Location>, Unsettled> {
-    let directory = w.options.as_ref().or(Err(Unsettled::Explained))?.backups.directory.clone();
+    let directory = &w.options.as_ref().or(Err(Unsettled::Explained))?.backups.directory;
     if Endpoint::ALL.iter().any(|endpoint| endpoint.offers_store() && w.why_unread(endpoint.name()).is_some())
     {
         return Err(Unsettled::Explained);
     }
     let mut providers = w.related.iter().filter_map(|one| Some((one, one.endpoint.store_kind()?)));
     let Some((one, kind)) = providers.next() else {
-        return Ok(directory.map(Location::Directory));
+        return Ok(match directory {
+            BackupDirectory::Path(path) => Some(Location::Directory(path.clone())),
+            BackupDirectory::BuiltIn => Some(Location::built_in()),
+            BackupDirectory::Unset => built_in::is_default(w).then(Location::built_in),
+            BackupDirectory::Off => None,
+        });
     };
     let provider = one.application.clone();
-    if directory.is_some() {
+    if matches!(directory, BackupDirectory::Path(_)) {
         return Err(Unsettled::Because(BackupTrouble::TwoStores { provider }));
     }
     if let Some((second, _)) = providers.next() {
@@ -270,6 +299,7 @@ mod tests {
     use crate::decide::rig::worlds::{consumer, settled, three};
     use crate::state::recovery::Phase;
     use crate::world::SecretContent;
+    use crate::world::backups::BackupService;
     use crate::world::key_file::{KeyFile, KeyFileContent};
 
     type Change = fn(&mut World);
@@ -279,7 +309,7 @@ mod tests {
     }
 
     /// Its provider has the keys in a secret.
-    fn related() -> World {
+    pub(super) fn related() -> World {
         let mut w = settled(0, &three());
         let said_by_application = Reading::Known(bag(&[("bucket", "b"), ("secret-extra", "secret:a")]));
         let provider =
@@ -319,7 +349,10 @@ mod tests {
                 |w| w.related.last_mut().unwrap().said_by_application = Reading::Known(bag(&[])),
                 "not provided credentials yet",
             ),
-            (|w| w.juju.options.as_mut().unwrap().backups.directory = Some("/srv".into()), "two stores"),
+            (
+                |w| w.juju.options.as_mut().unwrap().backups.directory = BackupDirectory::Path("/srv".into()),
+                "two stores",
+            ),
         ];
         for (change, why) in changes {
             let mut w = running();
@@ -416,9 +449,8 @@ mod tests {
         w.host.daemons.backups.as_mut().unwrap().state.is_set_up = false;
         assert!(matches!(next(&w), Some(Next::Do(Step::StartBackupService(_)))));
         let mut w = running();
-        let service = w.host.daemons.backups.as_mut().unwrap();
-        service.state.up_s = Some(500);
-        assert!(!is_steady(service, 0));
+        w.host.daemons.backups.as_mut().unwrap().state.up_s = Some(500);
+        assert!(!is_steady(&w.host, 0));
         assert!(note(&w).unwrap().to_string().contains("backup service is failing"));
     }
 
@@ -428,9 +460,9 @@ mod tests {
         w.juju.event = Event::Leaving(LeavingHook::PeerDeparted);
         assert_eq!(next(&w), None);
         w.juju.event = Event::Leaving(LeavingHook::Stop);
-        assert_eq!(next(&w), Some(Next::Do(Step::RemoveBackupService)));
+        assert_eq!(next(&w), Some(Next::Do(Step::RemoveBackupService { may_be_mistake: false })));
         let mut w = running();
         w.related.clear();
-        assert_eq!(crate::decide::next(&w), Next::Do(Step::RemoveBackupService));
+        assert_eq!(crate::decide::next(&w), Next::Do(Step::RemoveBackupService { may_be_mistake: true }));
     }
 }

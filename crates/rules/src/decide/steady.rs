@@ -26,7 +26,7 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         || host.disk.deleted.is_some()
         || !host.has_whole_port_trust()
         || host.half_done().is_some()
-        || host.daemons.backups.as_ref().is_some_and(|service| !backups::is_steady(service, now_s))
+        || !backups::is_steady(host, now_s)
         || host.daemons.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
         || ports::port_change_pending(host)
         || growth::is_due(host)

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use etcd_charm_ports::paths::backups::BUILT_IN;
 use etcd_charm_ports::times::DAY_S;
 
 use super::calendar::{self, Calendar};
@@ -10,13 +11,13 @@ use super::{Tiers, typed};
 /// The most public keys in `backup_recipients`. Each adds up to 2 KiB to every object in the store.
 const RECIPIENTS_MAX: usize = 20;
 /// The directories where etcd or the charm keep their own files, and where the store therefore must not be.
-const TAKEN: [&str; 3] = ["/var/snap/etcd", "/var/lib/etcd-charm", "/media/etcd"];
+const TAKEN: [&str; 4] = ["/var/snap/etcd", "/var/lib/etcd-charm", "/media/etcd", BUILT_IN];
 
 /// The options that start with `backup_`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Backups {
-    /// The directory that is the store, if `backup_directory` names one.
-    pub directory: Option<String>,
+    /// What `backup_directory` selects.
+    pub directory: BackupDirectory,
     /// When full backups are taken: the text of a [`Calendar`].
     pub schedule: String,
     /// How many full backups are kept at least.
@@ -31,6 +32,20 @@ pub struct Backups {
     pub wants_plain: bool,
     /// Where the private keys are that open encrypted backups.
     pub identity: Option<KeyPlace>,
+}
+
+/// The value of `backup_directory`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum BackupDirectory {
+    /// The option is empty, so the cluster's default applies.
+    #[default]
+    Unset,
+    /// `local`: the built-in store, while no other store is related.
+    BuiltIn,
+    /// `none`: no built-in store.
+    Off,
+    /// The directory that is the store.
+    Path(String),
 }
 
 /// Where the operator has put private keys.
@@ -85,21 +100,25 @@ fn foreign_key(word: &str) -> Option<&'static str> {
 }
 
 /// Parses `backup_directory`. The path goes into a systemd unit file, so characters with a meaning there are refused.
-pub(super) fn directory(text: &str) -> Result<Option<String>, String> {
+pub(super) fn directory(text: &str) -> Result<BackupDirectory, String> {
     let path = text.strip_prefix("file://").unwrap_or(text);
     let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
     let is_odd = path.contains(|c: char| c.is_control() || "\"'\\%#".contains(c)) || parts.contains(&"..");
     let tidy = format!("/{}", parts.join("/"));
     match TAKEN.iter().find(|taken| std::path::Path::new(&tidy).starts_with(taken)) {
-        _ if text.is_empty() => Ok(None),
+        _ if text.is_empty() => Ok(BackupDirectory::Unset),
+        _ if text.eq_ignore_ascii_case("none") => Ok(BackupDirectory::Off),
+        _ if text.eq_ignore_ascii_case("local") || path.starts_with('/') && tidy == BUILT_IN => {
+            Ok(BackupDirectory::BuiltIn)
+        }
         _ if text.starts_with("s3://") => Err(format!("{text:?} is a bucket; relate s3-credentials instead")),
         _ if !path.starts_with('/') || parts.is_empty() || is_odd => Err(format!(
-            "{text:?} is invalid; accepted: empty, or an absolute path such as /srv/etcd-backups"
+            "{text:?} is invalid; accepted: empty, local, none, or an absolute path such as /srv/etcd-backups"
         )),
         Some(taken) => Err(format!(
             "{taken} is reserved for etcd; accepted: a directory on a network share or a second disk"
         )),
-        None => Ok(Some(tidy)),
+        None => Ok(BackupDirectory::Path(tidy)),
     }
 }
 
@@ -169,7 +188,11 @@ mod tests {
 
     #[test]
     fn values_are_read_as_people_paste_them() {
-        assert_eq!(directory("/srv//my backups/"), Ok(Some("/srv/my backups".to_owned())));
+        assert_eq!(directory("/srv//my backups/"), Ok(BackupDirectory::Path("/srv/my backups".to_owned())));
+        assert_eq!(directory("None"), Ok(BackupDirectory::Off));
+        assert_eq!(directory("Local"), Ok(BackupDirectory::BuiltIn));
+        assert_eq!(directory(&format!("{BUILT_IN}/")), Ok(BackupDirectory::BuiltIn));
+        assert!(directory(&format!("{BUILT_IN}/mine")).is_err(), "remove-old-data would list it");
         for wrong in ["backups", "/", "/srv/../etc", "/srv/100%", "/media/etcd/b", "s3://b"] {
             assert!(directory(wrong).is_err(), "{wrong}");
         }

@@ -61,7 +61,7 @@ fn accepted(option: &str) -> Option<&'static str> {
     Some(match option {
         "auto_compaction_mode" => "periodic or revision",
         "auto_compaction_retention" => "a duration such as 1h, or a number",
-        "backup_directory" => "a path such as /srv/etcd-backups",
+        "backup_directory" => "local, none, or an absolute path",
         "backup_log_window" => "a duration such as 7d, up to 60d",
         "backup_retention" => "counts such as daily=14,weekly=8",
         "backup_schedule" => "a schedule such as hourly or 0/6:00",

@@ -92,7 +92,8 @@ fn a_value_with_one_meaning_works_like_the_clean_one() {
         "tls_cipher_suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
     for (typed, clean) in [
         ("channel=\u{feff}\"v3.5/Stable\"\r\n", "channel=3.5/stable"),
-        ("channel=Auto&snapshot_count=AUTO&snapd_refresh=Max&auto_compaction_mode=off", ""),
+        ("channel=Auto&snapshot_count=AUTO&snapd_refresh=Max", ""),
+        ("auto_compaction_mode=Off", "auto_compaction_retention=0"),
         ("enable_v2=False", "enable_v2=false"),
         ("enable_v2=yes", "enable_v2=true"),
         ("certificate_authority=Internal", "certificate_authority=internal"),

@@ -77,7 +77,8 @@ reasons! {
         short: "the store was removed",
         next: "configure one to resume",
         help: "The relation to the backup store was removed, or `backup_directory` was reset, so nothing is backed \
-            up any more. The existing backups stay in the store. Configure a store again. If you meant to stop the \
+            up any more. The existing backups stay in the store. Configure a store again, or set \
+            `backup_directory=local` for the built-in store. If you meant to stop the \
             backups, the warning ends after a day.";
     LogWaits { until: String = "2026-03-21" }
         Active: "changes that were not uploaded wait in {WAITING} for a new backup store, until {until}",

@@ -223,6 +223,15 @@ reasons! {
         short_from: trouble.short().prefixed("backups: "),
         flags: ThreatensCluster,
         help: "See [the warnings about backups](#warnings-about-backups).";
+    BackupsPaused { application: String = "etcd" }
+        Active: "backups: paused, because the root disk has too little space for the built-in store: free some space, \
+            or relate a backup store; to do without backups: juju config {application} backup_directory=none",
+        short: "backups are paused",
+        next: "free disk space, or set backup_directory=none",
+        flags: ThreatensCluster | EndsByHook,
+        help: "New writes are not backed up on this unit. Its earlier backups stay, and the store resumes by itself \
+            once a full backup [fits](backups.md#the-built-in-store). The `health` action shows how much space is \
+            missing.";
     WindowSpent { option: String = "defrag_window" }
         Active: "{option} names no future time: correct or reset it",
         flags: EndsByHook,

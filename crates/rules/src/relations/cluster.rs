@@ -89,6 +89,27 @@ pub struct UnitRecord {
     pub refused_config: Option<Refusal>,
     /// `refused-release`: the release that it has rolled back.
     pub refused_release: Option<Refusal>,
+    /// `backups-began`: since when it has had backups in a directory.
+    pub backups_began: Option<BackupsBegan>,
+    /// `built-in-store`: a configured store has replaced its built-in store.
+    pub is_built_in_replaced: bool,
+}
+
+/// When a unit began to back up into a directory, which may be on its own disk.
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{at_s} {directory}")]
+pub struct BackupsBegan {
+    /// Unix time, in seconds.
+    pub at_s: u64,
+    /// The store's path.
+    pub directory: String,
+}
+
+impl BackupsBegan {
+    fn parse(text: &str) -> Option<BackupsBegan> {
+        let (at_s, directory) = text.split_once(' ')?;
+        Some(BackupsBegan { at_s: at_s.parse().ok()?, directory: directory.to_owned() })
+    }
 }
 
 /// The state of a member that has registered a new peer address.
@@ -114,6 +135,8 @@ pub const INQUIRY: &str = "log-inquiry";
 pub const SLOW_RESTART: &str = "slow-restart";
 /// The key by which a unit says that it is paused.
 const PAUSED: &str = "paused";
+/// The key by which the leader records that a cluster has a built-in store and a compaction by default.
+const PROTECTED: &str = "protected-by-default";
 /// The key for the clusters that restores have replaced.
 const REPLACED: &str = "replaced-clusters";
 /// The key for a revision above all that clients have seen.
@@ -142,6 +165,8 @@ impl UnitRecord {
             zone: text("availability-zone"),
             refused_config: Refusal::read(bag, Subject::Configuration),
             refused_release: Refusal::read(bag, Subject::Release),
+            backups_began: text("backups-began").and_then(|began| BackupsBegan::parse(&began)),
+            is_built_in_replaced: text("built-in-store").is_some(),
             peer_url: text("peer-url"),
             next_peer_url: text("next-peer-url"),
             peer_move: text("peer-move").and_then(|state| state.parse().ok()),
@@ -204,6 +229,8 @@ impl UnitRecord {
             ("availability-zone".to_owned(), self.zone.clone()),
             (Subject::Configuration.key(), self.refused_config.as_ref().and_then(Refusal::write)),
             (Subject::Release.key(), self.refused_release.as_ref().and_then(Refusal::write)),
+            ("backups-began".to_owned(), self.backups_began.as_ref().map(ToString::to_string)),
+            ("built-in-store".to_owned(), self.is_built_in_replaced.then(|| "replaced".to_owned())),
             ("peer-url".to_owned(), self.peer_url.clone()),
             ("next-peer-url".to_owned(), self.next_peer_url.clone()),
             ("peer-move".to_owned(), self.peer_move.map(|state| state.to_string())),
@@ -246,6 +273,9 @@ pub struct ClusterRecord {
     pub bootstrap_unit: Option<UnitName>,
     /// `cluster-id`: the cluster was started, and must never be bootstrapped again.
     pub cluster: Option<ClusterId>,
+    /// `protected-by-default`: the cluster has a built-in backup store and an automatic compaction unless the options
+    /// say otherwise. It is written only together with `bootstrap-unit`, so a refresh changes no existing cluster.
+    pub is_protected_by_default: bool,
     /// `replaced-clusters`: the clusters that restores have replaced, separated by commas.
     pub replaced: BTreeSet<ClusterId>,
     /// `revision-ceiling`: a revision above all that clients have seen while the cluster was ahead of the clock.
@@ -277,6 +307,7 @@ impl ClusterRecord {
             token: text("token").or_else(|| old("token")),
             bootstrap_unit,
             cluster: text("cluster-id").and_then(|id| id.parse().ok()),
+            is_protected_by_default: text(PROTECTED).is_some(),
             replaced: replaced.split(',').filter_map(|id| id.parse().ok()).collect(),
             revision_ceiling: text(REVISION_CEILING).and_then(|revision| revision.parse().ok()),
             recipients: Recipients::read(bag),
@@ -296,6 +327,7 @@ impl ClusterRecord {
             ("token", self.token.clone()),
             ("bootstrap-unit", self.bootstrap_unit.as_ref().map(ToString::to_string)),
             ("cluster-id", self.cluster.map(|id| id.to_string())),
+            (PROTECTED, self.is_protected_by_default.then(|| "yes".to_owned())),
             (RECOVERY, self.mark.as_ref().map(ToString::to_string)),
             (ROLLOUT, rollout.or(self.attached.as_ref().map(ToString::to_string))),
         ];
@@ -351,6 +383,8 @@ mod tests {
             zone: Some("zone-a".into()),
             refused_config: Some(Refusal::new("debug", "it ended")),
             refused_release: Some(Refusal::new("3.5.33", "it \"ended\"")),
+            backups_began: Some(BackupsBegan { at_s: 1_800_000_000, directory: "/srv/my backups".into() }),
+            is_built_in_replaced: true,
             prepared_for: "3.6".parse().ok(),
             mark: "1 etcd/0".parse().ok(),
             log: "3 4711".parse().ok(),
@@ -375,7 +409,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 33);
+        assert_eq!(written.len(), 35);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

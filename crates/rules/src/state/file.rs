@@ -42,6 +42,7 @@ fn set_aside_in(home: &Path) -> Result<()> {
         StateFile::Paused,
         StateFile::NoSpace,
         StateFile::BackupsStopped,
+        StateFile::BuiltInStore,
         StateFile::Defragmentation,
     ];
     all.into_iter().try_for_each(|file| record::set_aside(&home.join(file.name()).display().to_string()))
@@ -98,6 +99,9 @@ pub enum StateFile {
     UpgradeRefused,
     /// When backups stopped because their store was removed (Unix time, in seconds).
     BackupsStopped,
+    /// Whether the built-in backup store was replaced or turned off, and when.
+    #[strum(serialize = "built-in-store.json")]
+    BuiltInStore,
     /// The fingerprints of the `bin-source` and `source-sum` values that have matched each other, one per line.
     VerifiedSources,
     /// What the snap store had at the last daily check.

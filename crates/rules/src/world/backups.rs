@@ -5,6 +5,7 @@ use std::time::Duration;
 use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_ports::host::DaemonState;
 use etcd_charm_ports::juju::Proxies;
+use etcd_charm_ports::paths::backups::BUILT_IN;
 use serde::{Deserialize, Serialize};
 
 use crate::options::Tiers;
@@ -55,6 +56,24 @@ impl BackupService {
             _ if self.state.up_s.is_some_and(|up_s| up_s < STARTING_S) => None,
             _ => Some(BackupTrouble::Silent),
         }
+    }
+
+    /// Whether the service backs up into the built-in store.
+    pub fn uses_built_in(&self) -> bool {
+        self.settings.as_ref().is_some_and(|settings| settings.location.is_built_in())
+    }
+
+    /// Whether the service has found a full backup of this cluster in a configured store. A backup is listed only after
+    /// it has been read back.
+    pub fn has_configured_backup(&self) -> bool {
+        let has_backup = self.report.as_ref().is_some_and(|report| report.figures.backup_s.is_some());
+        has_backup && self.settings.is_some() && !self.uses_built_in()
+    }
+
+    /// Whether the service reports that the built-in store is paused for lack of space.
+    pub fn is_paused(&self, now_s: u64) -> bool {
+        let report = self.report.as_ref();
+        report.is_some_and(|report| report.is_fresh(now_s) && report.problem == BackupProblem::Paused)
     }
 
     /// The refusal of a store that has never worked with the present settings.
@@ -165,6 +184,26 @@ pub enum Location {
     Container(Box<Container>),
 }
 
+impl Location {
+    /// The built-in store.
+    pub fn built_in() -> Location {
+        Location::Directory(BUILT_IN.to_owned())
+    }
+
+    /// Whether this is the built-in store. No option selects its path as a configured store.
+    pub fn is_built_in(&self) -> bool {
+        self.directory() == Some(BUILT_IN)
+    }
+
+    /// The store's path, if it is a directory.
+    pub fn directory(&self) -> Option<&str> {
+        match self {
+            Location::Directory(path) => Some(path),
+            Location::Bucket(_) | Location::Container(_) => None,
+        }
+    }
+}
+
 /// Keys that open encrypted backups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -226,6 +265,10 @@ pub struct BackupReport {
     /// Whether the store has been listed since its location or credentials last changed.
     #[serde(default)]
     pub store_check: StoreCheck,
+    /// When the store's oldest full backup was taken (Unix time, in seconds).
+    pub oldest_backup_s: Option<u64>,
+    /// A drill is due, and waits until this many bytes of memory are available.
+    pub drill_needs_memory_bytes: Option<u64>,
 }
 
 /// Trouble that does not end by waiting for the service or its member to start.

@@ -184,6 +184,8 @@ pub struct OwnMember {
 pub struct Daemons {
     /// The backup service, if any of it is there.
     pub backups: Option<BackupService>,
+    /// The built-in backup store, whether it is in use or not.
+    pub built_in: super::built_in::BuiltInStore,
     /// The file that `backup_identity` names, or else the one from which the service has its keys.
     pub key_file: Option<KeyFile>,
     /// Since when log that no store has taken has been waiting for the next one (Unix time, in seconds).
@@ -336,11 +338,6 @@ impl Host {
     /// `config` says that.
     pub fn valid_config(&self) -> Option<&OnDisk> {
         self.server.config.as_ref()?.parsed().ok()
-    }
-
-    /// Whether that file has etcd drop old revisions by itself.
-    pub fn compacts(&self) -> bool {
-        self.valid_config().is_some_and(|file| file.compacts)
     }
 
     /// What that file says, unless it was emptied or cut short before it says where etcd listens.

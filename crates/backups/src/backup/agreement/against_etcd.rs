@@ -148,7 +148,7 @@ mod slow {
             let client = servers[0].client.clone();
             let scans_in_check = async |servers: &[Server], compaction| {
                 let before = count(servers, SCANS).await;
-                ensure_same_data(&client, compaction).await.unwrap();
+                ensure_same_data(&client, Shortcuts { compaction, ..Shortcuts::default() }).await.unwrap();
                 count(servers, SCANS).await - before
             };
 
@@ -165,15 +165,24 @@ mod slow {
             );
             assert!(!client.has_key(RECORD_KEY).await.unwrap());
 
+            let built_in = Shortcuts { compaction: None, scans_only_on_suspicion: true };
+            let scans = count(&servers, SCANS).await;
+            ensure_same_data(&client, built_in).await.unwrap();
+            assert_eq!(count(&servers, SCANS).await, scans, "nothing suggests a divergence");
+
             let before_damage = compact(&servers).await;
             change_value(&servers[2]).await;
             let after_damage = compact(&servers).await;
             assert_eq!(servers[2].client.get(b"key").await.unwrap().unwrap(), CHANGED_VALUE);
-            let refusal = ensure_same_data(&servers[2].client, after_damage).await.unwrap_err();
+            let shortcuts = Shortcuts { compaction: after_damage, scans_only_on_suspicion: stores_hashes };
+            let refusal = ensure_same_data(&servers[2].client, shortcuts).await.unwrap_err();
             assert!(refusal.is::<OddMember>(), "{refusal:#}");
 
             assert_ne!(scans_in_check(&servers, before_damage).await, 0, "only a scan may clear a finding");
             assert!(client.has_key(RECORD_KEY).await.unwrap());
+            let scans = count(&servers, SCANS).await;
+            ensure_same_data(&client, built_in).await.unwrap();
+            assert_ne!(count(&servers, SCANS).await, scans, "a finding is a sign of divergence");
         });
     }
 }

@@ -111,7 +111,7 @@ fn write_copy(root: &Path, source: &Source, pruning: Pruning, random: &mut fastr
         start: base.id.at,
         tiers: Default::default(),
         now: Timestamp::MAX,
-        encrypts: true,
+        drilled: retention::Drilled::Encrypted,
     };
     if pruning != Pruning::None {
         objects.insert(retention::expiry(source, policy).unwrap().to_string(), Vec::new());

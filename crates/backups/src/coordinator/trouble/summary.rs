@@ -19,6 +19,7 @@ impl Trouble {
             },
             Trouble::Warning(warning) => match warning {
                 Warning::TaskFails(_) => cause.unwrap_or(BackupProblem::Other),
+                Warning::Paused(_) => BackupProblem::Paused,
                 Warning::Remembered(trouble) => trouble.problem,
                 Warning::MemberSilent => BackupProblem::MemberSilent,
                 Warning::StoreSilent(_) => BackupProblem::StoreUnreachable,

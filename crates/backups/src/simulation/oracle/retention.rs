@@ -19,6 +19,9 @@ impl Oracle {
     pub fn check_retention(&mut self, stage: &Stage, round: &Round) {
         let Stage { etcd, now, .. } = stage;
         let Round { before, after, .. } = round;
+        if round.pruner == Pruner::Limit {
+            return self.check_trimming(stage, round);
+        }
         // Only a full store lets an action apply the present options early, whether they were meant or not.
         let may_cut_early = round.pruner == Pruner::CreateBackup && stage.store_rules.is_full;
         let promised = if may_cut_early { stage.options } else { self.promised };
@@ -112,7 +115,7 @@ fn includes(expired: Expired, object: Expired) -> bool {
     }
 }
 
-fn last_living(etcd: &Etcd, shelf: &Shelf) -> Option<State> {
+pub(super) fn last_living(etcd: &Etcd, shelf: &Shelf) -> Option<State> {
     shelf.fulls().filter(|state| etcd.is_living(*state)).max()
 }
 

@@ -31,6 +31,8 @@ pub enum Lie {
     Unencrypted,
     /// Something has expired and the store would let it go, but it stays.
     Hoarded,
+    /// A built-in store takes more than its limit and one backup.
+    Overgrown,
     /// Log that a service has deleted is reported as lost.
     FalseLoss,
     /// The backups are reported as well, although the store lacks something.

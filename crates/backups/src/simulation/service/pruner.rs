@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 
 use super::Process;
 use super::turn::Turn;
+use crate::built_in::limit::Usage;
 use crate::catalog::deletion::{self, Deleter, Pruning};
 use crate::catalog::listing::{self, Depth};
 use crate::catalog::retention::Expired;
@@ -16,6 +17,7 @@ use crate::coordinator::lineage;
 use crate::format::names::Expiry;
 use crate::simulation::defects::Defect;
 use crate::simulation::shelf::{self, Shelf};
+use crate::simulation::small_disk;
 use crate::simulation::stage::{BEGINNING, DAY};
 use crate::simulation::store_rules::refusal;
 
@@ -23,6 +25,8 @@ use crate::simulation::store_rules::refusal;
 pub enum Pruner {
     Service,
     CreateBackup,
+    /// The service, to keep a built-in store within its limit.
+    Limit,
 }
 
 pub struct Round {
@@ -48,7 +52,48 @@ impl Turn<'_> {
         let round = self.carry_out(pruning, Pruner::Service)?;
         self.audit(process, Depth::LATEST);
         self.list_now(process);
+        self.survey(process);
         Some(round)
+    }
+
+    pub fn usage(&self) -> Usage {
+        let disk = small_disk::disk(self.stage, self.shelf, self.disk.spool.len());
+        Usage { disk, logs: small_disk::logs(self.shelf, None) }
+    }
+
+    fn survey(&self, process: &mut Process) {
+        if self.stage.options.is_built_in {
+            let start = process.coordinator.begin_survey();
+            process.coordinator.end_survey(
+                start,
+                small_disk::logs(self.shelf, start.newest),
+                self.usage().disk,
+            );
+        }
+    }
+
+    /// Like the loops in `service::space`.
+    pub fn keep_within_limit(&mut self, process: &mut Process) -> Option<Round> {
+        if !self.stage.options.is_built_in {
+            return None;
+        }
+        process.coordinator.note_disk(self.usage().disk);
+        if process.coordinator.is_survey_due() {
+            self.survey(process);
+        }
+        let is_locked = self.stage.store_rules.is_read && !self.stage.has(Defect::TrimmingIgnoresReaders);
+        if !process.coordinator.is_trimming_due() || is_locked {
+            return None;
+        }
+        let source = self.audit(process, Depth::All);
+        self.list_now(process);
+        self.survey(process);
+        let pruning = process.coordinator.trimming(&source)?;
+        let round = self.carry_out(pruning, Pruner::Limit);
+        self.audit(process, Depth::All);
+        self.list_now(process);
+        self.survey(process);
+        round
     }
 
     /// Like `prune::cuts_early` and `EarlyCut`, which `create-backup` calls before each attempt.

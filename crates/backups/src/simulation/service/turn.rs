@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use etcd_charm_rules::world::backups::Settings;
+use etcd_charm_rules::world::backups::{Location, Settings};
 use futures_util::FutureExt as _;
 
 use super::{Disk, Listing, Process, Servers, Snapshot, Watch, agreement, read_clock, servers, snapshot};
+use crate::built_in::limit::BackupSize;
 use crate::catalog::listing::{self, Depth};
 use crate::catalog::retention::Expired;
 use crate::catalog::tests::at_once;
@@ -19,6 +20,7 @@ use crate::restore::plan;
 use crate::simulation::cluster::Cluster;
 use crate::simulation::defects::Defect;
 use crate::simulation::shelf::{self, Backup, Entry, Shelf};
+use crate::simulation::small_disk::{self, SEGMENT_BYTES};
 use crate::simulation::stage::{Link, MINUTE, RECIPIENT, Stage, TICK};
 use crate::simulation::store_rules::refusal;
 use crate::store::writer::unless_stored;
@@ -39,6 +41,8 @@ pub(super) enum Placed {
     /// The backup still waits for its timeline, or has failed.
     No,
     StoreFull,
+    /// The backup does not fit into the built-in store.
+    TooLarge(BackupSize),
 }
 
 /// One unit's surroundings during its turn.
@@ -65,17 +69,29 @@ impl<'a> Turn<'a> {
 
     pub fn settings(&self) -> Settings {
         let told = &self.stage.etcd.clusters[self.stage.machines[self.unit].told];
+        let usual = settings(told.id, told.era);
         Settings {
+            location: if self.stage.options.is_built_in {
+                Location::built_in()
+            } else {
+                usual.location.clone()
+            },
             keep: self.stage.options.keep,
             tiers: self.stage.options.tiers,
             log_window_s: self.stage.options.window.as_secs(),
             recipients: self.stage.recipients.keys().to_vec(),
-            ..settings(told.id, told.era)
+            ..usual
         }
     }
 
     fn spool(&self) -> Vec<Segment> {
         self.disk.spool.keys().copied().collect()
+    }
+
+    fn has_spool_room(&self, coordinator: &Coordinator) -> bool {
+        let limit_bytes = coordinator.usage().map_or(u64::MAX, |usage| usage.spool_limit_bytes());
+        let count = self.disk.spool.len();
+        count < SPOOL_MAX && count as u64 * SEGMENT_BYTES < limit_bytes
     }
 
     pub fn save(&mut self, process: &Process) {
@@ -142,7 +158,7 @@ impl<'a> Turn<'a> {
         let own = Member {
             id: stage.member_id(self.unit),
             minor: manifest().minor().unwrap(),
-            db_bytes: 0,
+            db_bytes: small_disk::backup_size(stage).snapshot_bytes,
             users: manifest().users,
             voters,
         };
@@ -207,7 +223,7 @@ impl<'a> Turn<'a> {
 
     fn open_watch(&mut self, coordinator: &mut Coordinator) -> Option<Watch> {
         self.disk.spool.retain(|segment, _| coordinator.disposition(segment) != Disposition::Delete);
-        if self.disk.spool.len() >= SPOOL_MAX {
+        if !self.has_spool_room(coordinator) {
             return None;
         }
         let start = coordinator.where_to_start()?;
@@ -230,7 +246,7 @@ impl<'a> Turn<'a> {
             return;
         };
         let timeline = match coordinator.recorded_timeline() {
-            Some(timeline) if self.disk.spool.len() < SPOOL_MAX => timeline,
+            Some(timeline) if self.has_spool_room(coordinator) => timeline,
             _ => return coordinator.end_recording(WatchEnd::Interrupted),
         };
         if let Some(end) = open.last() {
@@ -291,12 +307,21 @@ impl<'a> Turn<'a> {
         due.retain(|segment| ignores_lag || process.coordinator.disposition(segment) == Disposition::Upload);
         // A backlog takes a while.
         for segment in due.into_iter().take(10) {
+            match process.coordinator.admission(&segment, SEGMENT_BYTES) {
+                Disposition::Keep if !self.stage.has(Defect::UploadsIgnoreTheLimit) => return,
+                Disposition::Delete => {
+                    self.disk.spool.remove(&segment);
+                    continue;
+                }
+                Disposition::Keep | Disposition::Upload => {}
+            }
             let existed = self.shelf.stored_at(Expired::Segment(segment)).is_some();
             self.shelf.put_segment(segment, self.disk.spool[&segment].clone(), self.stage.now);
             if !self.is_written(existed) {
                 return;
             }
             self.disk.spool.remove(&segment);
+            process.coordinator.note_uploaded(&segment, SEGMENT_BYTES);
         }
     }
 
@@ -345,7 +370,11 @@ impl<'a> Turn<'a> {
             }
         }
         let was_waiting = process.snapshot.is_some();
-        if self.place(&mut process.snapshot) == Placed::Yes {
+        let placed = self.place(&mut process.snapshot);
+        if let Placed::TooLarge(size) = placed {
+            process.coordinator.backup_was_too_large(size);
+        }
+        if placed == Placed::Yes {
             process.coordinator.took_full();
         } else if was_waiting && process.snapshot.is_none() {
             process.failed_at = self.stage.now;
@@ -417,11 +446,21 @@ impl<'a> Turn<'a> {
                 origin.timeline
             }
         };
+        let size = small_disk::backup_size(self.stage);
+        if self.stage.options.is_built_in && self.usage().check_backup(size).is_err() {
+            return Placed::TooLarge(size);
+        }
         if self.stage.store_rules.is_full {
             return Placed::StoreFull;
         }
         let is_encrypted = !settings.recipients.is_empty();
-        let full = Full { timeline, id: snapshot.id, is_encrypted, bytes: Some(1), is_damaged: false };
+        let full = Full {
+            timeline,
+            id: snapshot.id,
+            is_encrypted,
+            bytes: Some(size.packed_bytes),
+            is_damaged: false,
+        };
         let Snapshot { state, taken_at, .. } = snapshot;
         self.shelf.put_full(Backup { full, state, taken_at, stored_at: self.stage.now });
         if !self.is_written(false) {

@@ -97,7 +97,7 @@ pub(crate) fn any_on_machine(host: &Host, etcd: &Etcd, now_s: u64) -> bool {
 
 fn missing_compaction(w: &World) -> Option<Warning> {
     let is_filling = matches!(near_quota(w), Some(Warning::Filling { .. }));
-    (is_filling && !w.host.compacts()).then_some(Warning::NoAutoCompaction)
+    (is_filling && !w.has_chosen_compaction()).then_some(Warning::NoAutoCompaction)
 }
 
 fn in_maintenance(w: &World) -> Option<Warning> {

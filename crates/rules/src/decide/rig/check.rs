@@ -5,6 +5,7 @@
 mod access;
 pub(crate) mod actions;
 pub(crate) mod advice;
+mod backups;
 mod data;
 mod members;
 mod no_space;
@@ -20,7 +21,6 @@ use etcd_charm_ports::host::EtcdctlWrapper;
 
 use self::verdict::{Verdict, demand};
 use crate::decide::{Next, Waiting};
-use crate::relations::Endpoint;
 use crate::relations::access::AccessList;
 use crate::step::{LastStep, Removal, Step};
 use crate::world::{Data, Leadership, World};
@@ -144,19 +144,10 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(leftovers.iter().all(is_left), "this is not the earlier charm's")
         }
         Step::WriteChecks { remove, .. } => data::check_removed_files(remove),
-        Step::StartBackupService(settings) => {
-            let is_recovering = w.host.member.recovery.as_ref().is_some_and(|one| one.is_half_done());
-            demand(!is_recovering, "the service would take a recovered member for one of the old majority")?;
-            let is_agreed = w.peers.cluster.cluster == Some(settings.cluster);
-            demand(is_agreed || w.host.daemons.backups.is_some(), "no such cluster is agreed")
-        }
-        Step::RemoveBackupService => {
-            let is_store = |endpoint| matches!(endpoint, Endpoint::S3 | Endpoint::Azure);
-            let has_store = w.related.iter().any(|one| is_store(one.endpoint))
-                || w.unread.iter().any(|one| one.endpoint().is_some_and(is_store))
-                || !w.options.as_ref().is_ok_and(|options| options.backups.directory.is_none());
-            demand(!has_store || w.event.is_leaving(), "backups may still be wanted")
-        }
+        Step::StartBackupService(settings) => backups::check_start(w, settings),
+        Step::RemoveBackupService { .. } => backups::check_removal(w),
+        Step::NoteBuiltInStore(record) => backups::check_record(w, record),
+        Step::DeleteBuiltInStore(folder) => backups::check_deletion(w, folder),
         Step::DropWaitingLog => demand(
             w.host.daemons.waiting_log_s.is_some_and(|since_s| w.now_s >= since_s + 7 * 86_400),
             "it may be the only copy of recent revisions",

@@ -21,11 +21,13 @@ use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::relations::csr::{CsrReplies, Refusals};
 use crate::state::snapd_options::{Hold, SnapdRecord};
 use crate::step::Step;
+use crate::world::backups::BackupService;
 use crate::world::consistency::StartupCheck;
 use crate::world::contact::{Contact, targets};
 use crate::world::lifetimes::{CertificateLifetime, Role};
 use crate::world::*;
 use crate::world::{Daemons, Disk, FullDatabase, OwnMember, Owner, Server, Software, Source, Tls, Volume};
+use etcd_charm_ports::host::DaemonState;
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 /// The default of the option.
@@ -204,6 +206,7 @@ fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
         },
         daemons: Daemons {
             backups: None,
+            built_in: Default::default(),
             key_file: None,
             waiting_log_s: None,
             backups_stopped_s: None,
@@ -385,6 +388,8 @@ pub fn peer_of(unit: &etcd_charm_ports::juju::UnitName) -> Peer {
             zone: None,
             refused_config: None,
             refused_release: None,
+            backups_began: None,
+            is_built_in_replaced: false,
         },
         ingress: Some(address),
         request: None,
@@ -432,6 +437,19 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
         Step::PutAway(paths) => host.disk.kept.copies.retain(|copy| !paths.contains(&copy.path)),
         Step::WriteChecks { write, .. } => {
             (host.checks.files, host.checks.restart_due) = (write.clone(), false);
+        }
+        Step::StartBackupService(settings) => {
+            let state = DaemonState { is_set_up: true, up_s: Some(0) };
+            host.daemons.backups =
+                Some(BackupService { settings: Some((**settings).clone()), state, report: None });
+            if settings.location.is_built_in() {
+                host.daemons.built_in.folders = Some(vec![settings.source.clone()]);
+            }
+        }
+        Step::RemoveBackupService { .. } => host.daemons.backups = None,
+        Step::NoteBuiltInStore(record) => host.daemons.built_in.record = *record,
+        Step::DeleteBuiltInStore(folder) => {
+            host.daemons.built_in.folders.iter_mut().for_each(|all| all.retain(|name| name != folder));
         }
         Step::SetSnapd(options) => {
             (host.software.snapd, host.software.snapd_says) =

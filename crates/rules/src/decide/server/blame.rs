@@ -30,6 +30,7 @@ pub(crate) fn inputs(w: &World) -> Option<String> {
         debug,
         quota_backend_bytes,
         auto_compaction,
+        is_compaction_unset,
         enable_v2,
         etcd_settings,
         channel: _,
@@ -46,7 +47,7 @@ pub(crate) fn inputs(w: &World) -> Option<String> {
         nagios: _,
         backups: _,
     } = w.options.as_ref().ok()?;
-    let all: [&dyn std::fmt::Debug; 16] = [
+    let all: [&dyn std::fmt::Debug; 17] = [
         &env!("CARGO_PKG_VERSION"),
         &version,
         port,
@@ -61,6 +62,7 @@ pub(crate) fn inputs(w: &World) -> Option<String> {
         debug,
         quota_backend_bytes,
         auto_compaction,
+        is_compaction_unset,
         enable_v2,
         etcd_settings,
     ];

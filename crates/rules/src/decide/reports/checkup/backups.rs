@@ -1,11 +1,12 @@
 //! The checks of the backups.
 
+use etcd_charm_ports::host::disk::human;
 use etcd_charm_ports::plural::counted;
 use etcd_charm_ports::times::DAY_S;
 
 use super::{Finding, Measured, MissingKey, Stored};
 use crate::decide::backups;
-use crate::world::backups::{Location, Settings};
+use crate::world::backups::Settings;
 use crate::world::{Reading, World};
 
 /// The operator's file with the private key, in the commands.
@@ -22,8 +23,8 @@ fn without_store(w: &World) -> Finding {
     if backups::are_expected(w) || w.options.is_err() {
         return Finding::new("no backup store is in use yet").see_status(w);
     }
-    Finding::new("there is no backup store; deploy s3-integrator with a bucket, and relate it")
-        .command(relate_bucket(w))
+    Finding::new("there is no backup store; turn on the built-in store")
+        .command(backups::built_in::enabling_command(&w.unit))
 }
 
 fn relate_bucket(w: &World) -> String {
@@ -58,8 +59,19 @@ pub(super) fn encrypted(w: &World, measured: &Measured) -> Option<Finding> {
 }
 
 pub(super) fn off_the_machines(w: &World, measured: &Measured) -> Option<Finding> {
-    let Some(settings) = settings(w) else { return Some(without_store(w)) };
-    let Location::Directory(path) = &settings.location else { return None };
+    let Some(settings) = settings(w) else {
+        if backups::are_expected(w) || w.options.is_err() {
+            return Some(without_store(w));
+        }
+        let problem = "there is no backup store; deploy s3-integrator with a bucket, and relate it";
+        return Some(Finding::new(problem).command(relate_bucket(w)));
+    };
+    if settings.location.is_built_in() {
+        let problem = "the built-in store is on this machine, and is lost with it; set backup_directory to a \
+            network share, or deploy s3-integrator with a bucket and relate it";
+        return Some(Finding::new(problem).command(relate_bucket(w)));
+    }
+    let path = settings.location.directory()?;
     let problem = match &measured.is_store_shared {
         Reading::Known(true) => return None,
         Reading::Unknown(why) => return Some(Finding::new(format!("unknown: {path}: {why}"))),
@@ -117,6 +129,13 @@ pub(super) fn drilled(w: &World) -> Option<Finding> {
     };
     if matches!(report.figures.drill, Some((at_s, true)) if w.now_s.saturating_sub(at_s) < DRILL_S) {
         return None;
+    }
+    if let Some(bytes) = report.drill_needs_memory_bytes {
+        return Some(Finding::new(format!(
+            "the restore drill waits until this machine has {} of memory available, which is as much as its member \
+             uses; add memory, or stop other programs",
+            human(bytes)
+        )));
     }
     let problem = "no restore drill has passed in the last two weeks";
     if settings.recipients.is_empty() || settings.keys.is_some() {

@@ -124,7 +124,7 @@ fn near_quota(w: &World, percent: u64) -> Finding {
 
 /// etcd keeps every value that a key has ever had until somebody compacts.
 pub(super) fn compaction(w: &World, measured: &Measured) -> Option<Finding> {
-    if w.host.compacts() {
+    if w.has_chosen_compaction() {
         return Finding::until_restarted(w);
     }
     let problem = "old revisions will fill the database unless a client compacts them, as Kubernetes starts \
@@ -132,7 +132,7 @@ pub(super) fn compaction(w: &World, measured: &Measured) -> Option<Finding> {
     match &measured.kubernetes {
         Reading::Known(Kubernetes::Compacting) => None,
         Reading::Known(Kubernetes::NotCompacting) => Some(Finding::new(
-            "Kubernetes has not compacted yet; leave automatic compaction off, and if this persists ten minutes \
+            "Kubernetes has not compacted yet; leave the compaction options empty, and if this persists ten minutes \
              after the API server has started, check that its etcd user has the root role",
         )),
         Reading::Known(Kubernetes::Absent) => Some(

@@ -50,7 +50,7 @@ impl Scene {
     fn ready_for_production() -> Scene {
         let Scene { mut w, measured } = Scene::in_zones(&["a", "b", "c"]);
         let options = &mut w.juju.options.as_mut().unwrap().backups;
-        options.directory = Some("/srv".into());
+        options.directory = crate::options::BackupDirectory::Path("/srv".into());
         options.recipients = vec!["age1".into()];
         let Next::Do(Step::StartBackupService(settings)) = crate::decide::next(&w) else { panic!() };
         let figures = Figures { drill: Some((w.now_s, true)), ..Figures::default() };

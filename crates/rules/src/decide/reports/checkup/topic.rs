@@ -56,7 +56,7 @@ impl Topic {
             Backups { trouble: BackupTrouble::NoKey { .. } | BackupTrouble::NoKeyFile { .. } } => {
                 Topic::BackupsKeys
             }
-            Backups { .. } | WritesLost { .. } => Topic::BackupsTaken,
+            Backups { .. } | BackupsPaused { .. } | WritesLost { .. } => Topic::BackupsTaken,
             RequestRejected { .. } | Monitor { .. } => Topic::Monitoring,
             PlainHttp | Access { .. } => Topic::ClientPort,
             NoAutoCompaction => Topic::Compaction,

@@ -117,6 +117,8 @@ fn own_record(w: &World) -> UnitRecord {
             refused_config: fallback::own_refusal(w).cloned(),
             refused_release: release::own_refusal(w),
             inherited_names: w.peers.inherited_names(&w.host),
+            backups_began: backups::other_units::own_beginning(w),
+            is_built_in_replaced: w.host.daemons.built_in.record.is_replaced,
             ..record
         };
     };
@@ -157,6 +159,8 @@ fn own_record(w: &World) -> UnitRecord {
         refused_release: release::own_refusal(w),
         inherited: w.inherited_relations(),
         inherited_names: w.peers.inherited_names(&w.host),
+        backups_began: backups::other_units::own_beginning(w),
+        is_built_in_replaced: w.host.daemons.built_in.record.is_replaced,
     }
 }
 
@@ -243,6 +247,7 @@ fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
     (is_open && !w.was_started() && w.host.member.restore.is_none()).then(|| ClusterRecord {
         token: Some(token.to_owned()),
         bootstrap_unit: Some(w.unit.clone()),
+        is_protected_by_default: true,
         ..ClusterRecord::default()
     })
 }

@@ -14,7 +14,7 @@ use crate::decide::rig::worlds::fill_database;
 use crate::decide::rig::worlds::{CLUSTER, consumer, credentials, free};
 use crate::decide::server::service;
 use crate::event::Event;
-use crate::options::{CertificateAuthority, KeyPlace};
+use crate::options::{BackupDirectory, CertificateAuthority, KeyPlace};
 use crate::relations::Endpoint;
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::relations::certificates::{Pair, Request};
@@ -26,6 +26,7 @@ use crate::state::snapd_options::HTTP;
 use crate::state::store_check::StoreCheck;
 use crate::step::StepKind;
 use crate::world::backups::BackupService;
+use crate::world::built_in::BuiltInRecord;
 use crate::world::comparison::Divergence;
 use crate::world::consistency::StartupCheck;
 use crate::world::key_file::{KeyFile, KeyFileContent};
@@ -62,7 +63,15 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 45] = [
+pub(super) const TOLD: [Twist; 47] = [
+    twist("the cluster has a built-in store by default", |w| {
+        w.juju.peers.cluster.is_protected_by_default = true
+    }),
+    twist("the built-in store was replaced long ago", |w| {
+        let own = format!("etcd-{}-0", w.model.chars().take(8).collect::<String>());
+        w.host.daemons.built_in.folders = Some(vec![own, "other-1".into()]);
+        w.host.daemons.built_in.record = BuiltInRecord { is_replaced: true, retired_s: Some(0) };
+    }),
     twist("an earlier release has run on this unit", |w| w.juju.ran_earlier_release = true),
     twist("the other units have rejected a configuration", |w| {
         for peer in w.juju.peers.units.values_mut() {
@@ -71,7 +80,7 @@ pub(super) const TOLD: [Twist; 45] = [
     }),
     twist("backups go to a directory, and their key is in a secret", |w| {
         if let Ok(options) = &mut w.juju.options {
-            options.backups.directory = Some("/srv/backups".into());
+            options.backups.directory = BackupDirectory::Path("/srv/backups".into());
             options.backups.identity = Some(KeyPlace::Secret("secret:a".into()));
             w.juju
                 .secrets
@@ -80,7 +89,7 @@ pub(super) const TOLD: [Twist; 45] = [
     }),
     twist("backups go to a directory, and their key file is missing", |w| {
         if let Ok(options) = &mut w.juju.options {
-            options.backups.directory = Some("/srv/backups".into());
+            options.backups.directory = BackupDirectory::Path("/srv/backups".into());
             options.backups.identity = Some(KeyPlace::File("/root/key".into()));
         }
         let content = KeyFileContent::NoKeys("the file /root/key does not exist on this unit".into());

@@ -1,0 +1,251 @@
+//! Keeps the built-in store within its limit, and pauses it while it has no space. Pure.
+//!
+//! The oldest history is deleted as the store nears its limit. So that there is always such history, a full backup is
+//! taken once the change log has used half of its space. Other stores are never measured, and nothing here affects them.
+//!
+//! Invariants: no segment takes the store beyond its limit; a full backup starts above the limit only if nothing else can
+//! be deleted; the newest full backup and its change log are never deleted for space.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::lag::Lag;
+use super::recording::Recorder;
+use super::{Coordinator, Disposition};
+use crate::built_in::limit::{BackupSize, Disk, Logs, Shortage, Usage};
+use crate::catalog::Source;
+use crate::catalog::deletion::Pruning;
+use crate::format::names::{Full, Segment};
+use crate::time::ServiceTime;
+
+/// History is deleted above this share of the limit, so that uploads go on while an action holds the deletion up.
+const TRIMMED_ABOVE_PERCENT: u64 = 90;
+/// The time between two surveys, if nothing else calls for one.
+const SURVEY_INTERVAL: Duration = Duration::from_mins(10);
+/// A file takes whole blocks of this size.
+const BLOCK_BYTES: u64 = 4096;
+/// What a segment's name takes in its directory, with the slack of the directory's index.
+const NAME_BYTES: u64 = 256;
+
+/// What the service knows about the built-in store's use of its disk.
+#[derive(Debug, Default)]
+pub(super) struct Space {
+    disk: Option<Disk>,
+    survey: Option<Survey>,
+    /// The space for all segments that were uploaded since the service started.
+    uploaded_bytes: u64,
+    /// The last backup that turned out too large, which is a better basis for an estimate than the last stored one.
+    refused: Option<RefusedBackup>,
+}
+
+/// The state of the service when a measurement of the change log began.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SurveyStart {
+    pub newest: Option<Full>,
+    at: ServiceTime,
+    uploaded_bytes: u64,
+}
+
+/// The last measurement of the change log, with the uploads since then.
+#[derive(Debug)]
+struct Survey {
+    start: SurveyStart,
+    logs: Logs,
+    /// There was no history left to delete.
+    is_exhausted: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct RefusedBackup {
+    size: BackupSize,
+    /// The store's newest full backup at that time.
+    newest: Option<Full>,
+}
+
+/// A pause of the built-in store, until the store has caught up again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Pause {
+    Active(Shortage),
+    /// The store has space again, but still lacks the writes from the pause.
+    CatchingUp,
+}
+
+/// Measurements.
+impl Coordinator {
+    /// Notes a measurement of the disk, and pauses the store if etcd's reserve is no longer free.
+    pub fn note_disk(&mut self, disk: Disk) {
+        self.space.disk = Some(disk);
+        if let Some(Err(shortage)) = self.usage().map(|usage| usage.check_reserve(0)) {
+            self.pause(shortage);
+        }
+    }
+
+    pub fn is_survey_due(&self) -> bool {
+        let survey = self.current_survey();
+        self.is_built_in() && survey.is_none_or(|survey| self.now() >= survey.start.at + SURVEY_INTERVAL)
+    }
+
+    pub fn begin_survey(&self) -> SurveyStart {
+        SurveyStart { newest: self.newest_full(), at: self.now(), uploaded_bytes: self.space.uploaded_bytes }
+    }
+
+    /// Notes the result of a survey. `disk` was measured right afterwards, since the limit depends on the sum of both.
+    pub fn end_survey(&mut self, start: SurveyStart, mut logs: Logs, disk: Disk) {
+        // The survey may have missed the uploads that ran beside it.
+        let missed_bytes = self.space.uploaded_bytes - start.uploaded_bytes;
+        logs.bytes += missed_bytes;
+        logs.recent_bytes += missed_bytes;
+        self.space.survey = Some(Survey { start, logs, is_exhausted: false });
+        self.note_disk(disk);
+    }
+
+    pub fn note_uploaded(&mut self, segment: &Segment, bytes: u64) {
+        let bytes = space_for(bytes);
+        self.space.uploaded_bytes += bytes;
+        let Some(survey) = &mut self.space.survey else { return };
+        survey.logs.bytes += bytes;
+        if survey.start.newest.is_none_or(|full| segment.follows(&full)) {
+            survey.logs.recent_bytes += bytes;
+        }
+    }
+
+    pub fn backup_was_too_large(&mut self, size: BackupSize) {
+        self.space.refused = Some(RefusedBackup { size, newest: self.newest_full() });
+    }
+
+    /// The built-in store on its disk; `None` until both were measured.
+    pub fn usage(&self) -> Option<Usage> {
+        Some(Usage { disk: self.space.disk?, logs: self.space.survey.as_ref()?.logs })
+    }
+
+    fn newest_full(&self) -> Option<Full> {
+        self.view()?.full
+    }
+
+    /// The last survey, unless a full backup has been taken since.
+    fn current_survey(&self) -> Option<&Survey> {
+        self.space.survey.as_ref().filter(|survey| survey.start.newest == self.newest_full())
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.current_survey().is_some_and(|survey| survey.is_exhausted)
+    }
+}
+
+/// The limit.
+impl Coordinator {
+    /// Whether the oldest history has to go. Without a quorum none does, because the cluster may have to be restored.
+    pub fn is_trimming_due(&self) -> bool {
+        let Some(usage) = self.usage() else { return false };
+        let wanted_bytes = usage.bytes() + usage.disk.spool_bytes;
+        let is_short = wanted_bytes > usage.limit_bytes() / 100 * TRIMMED_ABOVE_PERCENT;
+        is_short && !self.is_exhausted() && self.ready().is_some()
+    }
+
+    /// What is deleted for space from `source`, which is listed completely.
+    pub fn trimming(&mut self, source: &Source) -> Option<Pruning> {
+        if !self.is_trimming_due() {
+            return None;
+        }
+        let pruning = Pruning::of_oldest(source);
+        self.space.survey.as_mut()?.is_exhausted = pruning.is_none();
+        pruning
+    }
+
+    /// What becomes of the next segment that is due for upload, given its size. The later ones wait for it.
+    pub fn admission(&self, segment: &Segment, bytes: u64) -> Disposition {
+        if !self.is_built_in() {
+            return Disposition::Upload;
+        }
+        let Some(usage) = self.usage() else { return Disposition::Keep };
+        if usage.bytes() + space_for(bytes) <= usage.limit_bytes() {
+            return Disposition::Upload;
+        }
+        let is_overtaken = self.newest_full().is_some_and(|full| !segment.follows(&full));
+        if is_overtaken && self.is_exhausted() { Disposition::Delete } else { Disposition::Keep }
+    }
+
+    /// Whether the change log since this full backup fills half of what the limit leaves beside the backup.
+    pub(super) fn is_log_half_full(&self, full: &Full) -> bool {
+        let Some(usage) = self.usage().filter(|_| self.current_survey().is_some()) else { return false };
+        let left_bytes = usage.limit_bytes().saturating_sub(full.bytes.unwrap_or(0));
+        usage.logs.recent_bytes > left_bytes / 2
+    }
+
+    /// Whether segments wait for space that only a new full backup can free.
+    pub(super) fn is_log_blocked(&self) -> bool {
+        let Some(usage) = self.usage() else { return false };
+        let waiting_bytes = usage.disk.spool_bytes;
+        self.is_exhausted() && waiting_bytes > 0 && usage.bytes() + waiting_bytes > usage.limit_bytes()
+    }
+
+    /// Whether the full backup that is due may start. If it does not fit, the store pauses.
+    pub(super) fn admits_backup(&mut self) -> bool {
+        if !self.is_built_in() {
+            return true;
+        }
+        let Some(usage) = self.usage().filter(|_| self.current_survey().is_some()) else { return false };
+        if usage.bytes() > usage.limit_bytes() && !self.is_exhausted() {
+            return false;
+        }
+        match self.check_next_backup() {
+            Some(Ok(())) => true,
+            Some(Err(shortage)) => {
+                self.pause(shortage);
+                false
+            }
+            None => false,
+        }
+    }
+
+    /// Whether a backup of the member's database would fit; `None` if that is unknown.
+    fn check_next_backup(&self) -> Option<Result<(), Shortage>> {
+        let view = self.view()?;
+        let refused = self.space.refused.filter(|refused| refused.newest == view.full);
+        let stored = view.manifest.as_ref().zip(view.full.and_then(|full| full.bytes));
+        let stored = stored
+            .map(|(manifest, packed_bytes)| BackupSize { snapshot_bytes: manifest.bytes, packed_bytes });
+        let last = refused.map(|refused| refused.size).or(stored);
+        let size = BackupSize::estimate(self.member.as_ref()?.db_bytes, last);
+        Some(self.usage()?.check_backup(size))
+    }
+}
+
+/// The pause.
+impl Coordinator {
+    fn pause(&mut self, shortage: Shortage) {
+        self.saved.store.pause = Some(Pause::Active(shortage));
+        self.recorder = Recorder::Idle;
+    }
+
+    /// Ends a pause once a full backup would fit again.
+    pub(super) fn reconsider_pause(&mut self) {
+        if self.saved.shortage().is_none() {
+            return;
+        }
+        match self.check_next_backup() {
+            Some(Ok(())) => {
+                self.saved.store.pause = Some(Pause::CatchingUp);
+                // The pause has had its own warning, so it does not count as a lag.
+                self.saved.lag = Lag::default();
+                self.saved.lag.doubt(self.now());
+                self.list_again();
+            }
+            Some(Err(shortage)) => self.pause(shortage),
+            None => {}
+        }
+    }
+
+    /// Forgets a pause that has ended, once the store is confirmed to have the cluster's writes.
+    pub(super) fn check_caught_up(&mut self) {
+        if self.saved.lag.at_most(self.now()).is_some() {
+            self.saved.store.pause.take_if(|pause| *pause == Pause::CatchingUp);
+        }
+    }
+}
+
+fn space_for(segment_bytes: u64) -> u64 {
+    segment_bytes.next_multiple_of(BLOCK_BYTES) + NAME_BYTES
+}
