@@ -2,6 +2,7 @@
 //! The pages about backups cover a directory as the store.
 
 mod azure;
+pub mod built_in;
 mod format_1;
 mod key_file;
 pub mod scheduled;

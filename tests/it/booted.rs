@@ -6,7 +6,7 @@ mod planned_stops;
 mod sandboxes;
 
 use crate::OLD;
-use crate::sim::{Kind, Model, Writer, wait_until};
+use crate::sim::{Kind, Model, Writer, given, wait_until};
 use crate::sources::{bring, deploy, folder, options, pid, release, set};
 
 const BOOTED: Kind = Kind { juju: "3.6", channel: OLD.channel, machines: Some("full") };
@@ -58,6 +58,16 @@ fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
     model.kill_machines(&units);
     model.start_machines(units.iter().rev()).settle(3);
     writer.stop(OFF_MS);
+    model.assert_no_hook_failed();
+}
+
+#[test]
+fn a_deployment_without_options_can_be_undone_and_restored() {
+    let model = Model::new(BOOTED);
+    model.deploy_real_easyrsa("easyrsa");
+    model.run(&["deploy", &given("ETCD_CHARM").display().to_string(), "etcd", "-n", "3"]);
+    model.integrate("etcd", "easyrsa").settle(3);
+    crate::backups::built_in::three_commands_give_undo_and_restore(&model);
     model.assert_no_hook_failed();
 }
 

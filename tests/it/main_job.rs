@@ -62,8 +62,6 @@ fn a_backup_is_drilled_and_brings_deleted_keys_back() {
     model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
     model.settle(1);
     assert!(keys(&model, "etcd/0", "put", KEYS, "precious-"));
-    model.shell("etcd/0", "mkdir /srv/backups");
-    model.configure("backup_directory=/srv/backups").settle(1);
     model.await_backups("etcd/0", "last drill passed");
 
     assert_eq!(model.etcdctl("etcd/0", "del key/ --prefix").trim(), KEYS.to_string());

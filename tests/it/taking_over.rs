@@ -54,6 +54,9 @@ fn a_running_cluster_is_taken_over_and_keeps_running(kind: Kind) {
     model.deploy_consumer("late");
     model.add_units(1).settle(4);
     model.assert_known_by_their_own(&["late"]);
+    for unit in model.units("etcd") {
+        crate::backups::built_in::assert_unprotected(&model, &unit);
+    }
     let names = model.shell(
         "consumer/0",
         &format!("grep -o '\"client_cert\":\"[^\"]*' {DATA}/seen.jsonl | sort -u | wc -l"),

@@ -9,6 +9,14 @@ const LEAD_S: u64 = 120;
 /// etcd keeps ten hashes, which must last from one sample to the backup.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(900);
+/// Shell: how often this unit's member has scanned its keys.
+pub const SCANS: &str =
+    "curl -s --noproxy '*' http://127.0.0.1:2381/metrics | grep ^etcd_mvcc_hash_rev_duration_seconds_count";
+
+/// What a command prints on all units.
+pub fn on_all(model: &Model, command: &str) -> String {
+    String::from_iter(model.units("etcd").iter().map(|unit| model.shell(unit, command)))
+}
 
 /// Schedules a full backup, and compacts regularly until shortly before it is due.
 pub fn approach_backup(model: &Model) {
@@ -24,14 +32,8 @@ pub fn approach_backup(model: &Model) {
 
 /// Waits for the model's first scheduled backup, and fails if a member scans its keys meanwhile.
 pub fn await_backup_without_scan(model: &Model) {
-    let on_all =
-        |command| String::from_iter(model.units("etcd").iter().map(|unit| model.shell(unit, command)));
-    let scans = || {
-        on_all(
-            "curl -s --noproxy '*' http://127.0.0.1:2381/metrics | grep ^etcd_mvcc_hash_rev_duration_seconds_count",
-        )
-    };
-    let log = || on_all("journalctl -u etcd-backup -n 50");
+    let scans = || on_all(model, SCANS);
+    let log = || on_all(model, "journalctl -u etcd-backup -n 50");
     let before = scans();
     wait_within("the scheduled backup", TIMEOUT, || {
         std::thread::sleep(Duration::from_secs(1));

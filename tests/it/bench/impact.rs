@@ -1,6 +1,7 @@
 //! Measures what a client notices of maintenance, on three members whose disks have the speed of a basic cloud volume.
 //! The client and the disks are in `tests/impact/`.
 
+mod built_in;
 mod outages;
 
 use std::io::Read as _;
@@ -13,7 +14,7 @@ use super::backups::seconds;
 use super::{figure, tell};
 use crate::backups::scheduled::{approach_backup, await_backup_without_scan};
 use crate::defragmenting::{await_unused_space, largest_mib, statuses};
-use crate::sim::{Bucket, DATA, Model, given, wait_until, wait_within};
+use crate::sim::{Bucket, DATA, Kind, Model, given, wait_until, wait_within};
 use crate::{NEXT, PROJECT};
 
 const LIVE_MIB: u64 = 1024;
@@ -225,14 +226,18 @@ impl<'a> Bench<'a> {
     }
 }
 
+/// A cluster whose disks do only the work that is being measured.
 fn deploy(members: u32) -> Model {
-    let model = Model::with_host_programs(NEXT, &format!("{PROJECT}/tests/impact/path"));
+    deploy_with(NEXT, members, &["quota_backend_bytes=4294967296", "backup_directory=none"])
+}
+
+fn deploy_with(kind: Kind, members: u32, options: &[&str]) -> Model {
+    let model = Model::with_host_programs(kind, &format!("{PROJECT}/tests/impact/path"));
     model.deploy_charm("consumer", "client");
     model.wait_idle("client");
     model.run(&["model-config", "disks=ext4"]);
-    let options =
-        ["certificate_authority=internal", "quota_backend_bytes=4294967296", "backup_schedule=yearly"];
-    model.deploy_etcd_with(members, options.map(|option| ["--config", option]).as_flattened());
+    let options = ["certificate_authority=internal", "backup_schedule=yearly"].iter().chain(options);
+    model.deploy_etcd_with(members, &Vec::from_iter(options.flat_map(|option| ["--config", option])));
     model.settle(members as usize);
     model.integrate("client:db", "etcd:db").wait_active("client");
     model.assert_known_by_their_own(&["client"]);
