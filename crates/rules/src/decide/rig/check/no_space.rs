@@ -23,8 +23,6 @@ pub(super) fn check_alarm(w: &World) -> Result<&FullDatabase, String> {
 pub(super) fn check_compaction(w: &World) -> Verdict {
     let is_kubernetes = check_alarm(w)?.is_compacted_by_kubernetes.known() == Some(&true);
     demand(is_kubernetes, "clients may need the history")?;
-    let has_window = w.options.as_ref().is_ok_and(|options| options.defrag_window.is_some());
-    demand(has_window, "the operator has not enabled automatic maintenance")?;
     check_interval(w, w.host.member.no_space.compacted_s)
 }
 

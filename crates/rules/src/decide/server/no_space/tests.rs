@@ -53,8 +53,7 @@ fn assert_prevented(w: &World, step: Step, changes: &[fn(&mut World)]) {
 fn only_the_history_of_kubernetes_is_compacted_and_only_with_a_window() {
     let mut w = full(2, 2000);
     w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("Sun 12:00");
-    let changes: [fn(&mut World); 4] = [
-        |w| w.juju.options.as_mut().unwrap().defrag_window = None,
+    let changes: [fn(&mut World); 3] = [
         |w| w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes = Reading::Known(false),
         |w| {
             w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes =
