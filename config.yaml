@@ -193,8 +193,6 @@ options:
       if the cluster is healthy and has more than one member. Each member refuses clients meanwhile, so that they use the
       others; this needs the `nftables` package. If empty, members are defragmented automatically only to end a NOSPACE
       alarm.
-
-      Setting this option also lets the charm compact a Kubernetes database during a NOSPACE alarm, at any time.
   enable_v2:
     type: string
     default: auto

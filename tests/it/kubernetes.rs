@@ -92,8 +92,7 @@ mod long {
         for unit in model.units("etcd") {
             model.shell(&unit, "mkdir /srv/backups");
         }
-        let options =
-            ["quota_backend_bytes=33554432", "defrag_window=Sun 03:00", "backup_directory=/srv/backups"];
+        let options = ["quota_backend_bytes=33554432", "backup_directory=/srv/backups"];
         model.run(&[&["config", "etcd"][..], &options].concat());
         model.settle(3);
         let kubernetes = Kubernetes::deploy_with(&model, "--etcd-compaction-interval=1m");

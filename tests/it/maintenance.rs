@@ -224,7 +224,7 @@ fn hooks_compact_only_what_the_change_log_has_recorded(model: &Model) {
     };
     forget_recoveries(model);
     on_all_units(model, "mkdir /srv/backups");
-    model.run(&["config", "etcd", "backup_directory=/srv/backups", "defrag_window=Sun 03:00"]);
+    model.run(&["config", "etcd", "backup_directory=/srv/backups"]);
     model.settle(2);
     model.await_backups("etcd/0", "restorable");
     signal_services("STOP");

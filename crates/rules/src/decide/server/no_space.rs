@@ -116,7 +116,6 @@ fn fits(bytes: u64, quota: u64) -> bool {
 /// Kubernetes would discard this history itself, but it writes a key first, which fails during the alarm.
 fn may_compact(w: &World, full: &FullDatabase) -> bool {
     full.is_compacted_by_kubernetes.known() == Some(&true)
-        && w.options.as_ref().is_ok_and(|options| options.defrag_window.is_some())
         && !is_recent(w, w.host.member.no_space.compacted_s)
 }
 
@@ -131,13 +130,12 @@ pub(crate) fn has_progressed(w: &World) -> bool {
     changes.into_iter().any(|step| w.attempts.done(step))
 }
 
-/// The status during the alarm. An operator who has set `defrag_window` expects a recovery, and is told what prevents it.
+/// The status during the alarm.
 pub(crate) fn status(w: &World) -> HealthReason {
-    let has_window = w.options.as_ref().is_ok_and(|options| options.defrag_window.is_some());
     match why_no_recovery(w) {
-        Some(why) if has_window => HealthReason::NoSpaceRemains { why },
+        Some(why) => HealthReason::NoSpaceRemains { why },
         None if is_recovering(w) => HealthReason::NoSpaceRecovering,
-        _ => HealthReason::NoSpace,
+        None => HealthReason::NoSpace,
     }
 }
 
@@ -169,7 +167,7 @@ fn why_no_recovery(w: &World) -> Option<&'static str> {
     if *full.is_compacted_by_kubernetes.known()? {
         return Some("too much data remains after a compaction");
     }
-    Some("it compacts only a database that Kubernetes compacts")
+    None
 }
 
 /// The failed step that has kept this hook from ending the alarm.

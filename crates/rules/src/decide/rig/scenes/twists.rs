@@ -124,12 +124,7 @@ pub(super) const TOLD: [Twist; 47] = [
         w.host.member.defragmentation.started_s = Some(w.now_s);
         w.host.member.defragmentation.failure = Some("the tool timed out".into());
     }),
-    twist("the database is full of history", |w| {
-        fill_database(w, 2048, 2000);
-        if let Ok(options) = &mut w.juju.options {
-            options.defrag_window = crate::options::Calendar::parse("Sun 12:00");
-        }
-    }),
+    twist("the database is full of history", |w| fill_database(w, 2048, 2000)),
     twist("the database is full of unused pages", |w| {
         fill_database(w, 2048, 20);
         w.attempts.done.insert(StepKind::MeasureFullDatabase);

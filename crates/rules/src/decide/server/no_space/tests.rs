@@ -6,7 +6,6 @@ use super::*;
 use crate::decide::reports::diagnosis::Diagnosis;
 use crate::decide::rig::check::verdict;
 use crate::decide::rig::worlds::{answer_ports, done, fill_database, settled, three};
-use crate::options::Calendar;
 use crate::world::{Health, Membership, Reading};
 
 /// The default quota is 2048 MiB, and unit 0 has the raft leader.
@@ -50,9 +49,8 @@ fn assert_prevented(w: &World, step: Step, changes: &[fn(&mut World)]) {
 }
 
 #[test]
-fn only_the_history_of_kubernetes_is_compacted_and_only_with_a_window() {
-    let mut w = full(2, 2000);
-    w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("Sun 12:00");
+fn only_the_history_of_kubernetes_is_compacted() {
+    let w = full(2, 2000);
     let changes: [fn(&mut World); 3] = [
         |w| w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes = Reading::Known(false),
         |w| {
@@ -67,6 +65,7 @@ fn only_the_history_of_kubernetes_is_compacted_and_only_with_a_window() {
 #[test]
 fn the_space_in_use_is_measured_once_and_health_still_names_the_alarm() {
     let mut w = full(1, 2000);
+    w.host.member.no_space.compacted_s = Some(w.now_s);
     assert_eq!(next(&w), None);
     w.attempts.done.clear();
     assert_prevented(&w, Step::MeasureFullDatabase, &[]);
@@ -76,6 +75,7 @@ fn the_space_in_use_is_measured_once_and_health_still_names_the_alarm() {
 #[test]
 fn a_member_is_defragmented_if_that_helps_and_at_most_once_an_hour() {
     let mut w = full(1, 1600);
+    w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes = Reading::Known(false);
     w.host.member.no_space.defragmented_s = Some(w.now_s - 3600);
     let changes: [fn(&mut World); 2] = [
         |w| w.now_s -= 1,
@@ -132,13 +132,12 @@ fn the_warning_lasts_a_day() {
 #[test]
 fn the_status_says_why_the_alarm_remains() {
     let mut w = full(2, 2000);
-    w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("Sun 12:00");
     let shown = |w: &World| Reason::from(status(w)).to_string();
     assert_eq!(status(&w), HealthReason::NoSpace);
     w.host.member.no_space.compacted_s = Some(w.now_s);
     assert!(shown(&w).ends_with("too much data remains after a compaction"));
     w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes = Reading::Known(false);
-    assert!(shown(&w).ends_with("only a database that Kubernetes compacts"));
+    assert_eq!(status(&w), HealthReason::NoSpace);
     w.host.member.no_space.defragmented_s = Some(w.now_s);
     assert!(shown(&w).ends_with("within the last hour"));
 }
@@ -159,6 +158,6 @@ fn the_status_says_that_a_recovery_is_under_way_unless_something_prevents_it() {
     for (at, obstacle) in obstacles.iter().enumerate() {
         let mut w = w.clone();
         obstacle(&mut w);
-        assert_eq!(status(&w), HealthReason::NoSpace, "{at}");
+        assert_ne!(status(&w), HealthReason::NoSpaceRecovering, "{at}");
     }
 }
