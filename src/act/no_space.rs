@@ -64,7 +64,11 @@ pub(super) async fn defragment_own_member(world: &World) -> Result<(), StepError
     move_leadership(world, &world.leadership_successors()).await?;
     confirm_alarms(&client).await?;
     let defragmented = defragment(&world.unit.to_string(), &client, status.db_size_bytes).await;
-    save(&NoSpaceRecord { defragmented_s: Some(world.now_s), ..world.host.member.no_space.clone() })?;
+    save(&NoSpaceRecord {
+        defragmented_s: Some(world.now_s),
+        in_use_before_defrag_bytes: Some(status.db_in_use_bytes.unsigned_abs()),
+        ..world.host.member.no_space.clone()
+    })?;
     let after_bytes = defragmented?;
     tracing::info!(before_bytes = status.db_size_bytes, after_bytes, "defragmented");
     Ok(())

@@ -12,6 +12,8 @@ pub struct NoSpaceRecord {
     pub compacted_s: Option<u64>,
     /// When a hook last tried to defragment this unit's member.
     pub defragmented_s: Option<u64>,
+    /// How much of the database was in use before that attempt.
+    pub in_use_before_defrag_bytes: Option<u64>,
     /// When a hook last disarmed the alarm.
     pub disarmed_s: Option<u64>,
     /// Since when each unhealthy member has delayed a restart for a larger quota, by member name.
