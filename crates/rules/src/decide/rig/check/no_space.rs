@@ -30,8 +30,14 @@ pub(super) fn check_defragmentation(w: &World) -> Verdict {
     check_alarm(w)?;
     demand(w.host.disk.deleted.is_none(), "etcd may overwrite another database")?;
     let own = w.own_voter().ok_or("this unit has no voting member")?;
-    check_room(own.db_in_use_bytes.unsigned_abs(), running_quota(w))?;
-    check_interval(w, w.host.member.no_space.defragmented_s)
+    let in_use = own.db_in_use_bytes.unsigned_abs();
+    check_room(in_use, running_quota(w))?;
+    let record = &w.host.member.no_space;
+    let freed = record.in_use_before_defrag_bytes.map_or(0, |before| before.saturating_sub(in_use));
+    if running_quota(w).is_some_and(|quota| freed * 10 >= quota_bytes(quota)) {
+        return Ok(());
+    }
+    check_interval(w, record.defragmented_s)
 }
 
 pub(super) fn check_disarming(w: &World) -> Verdict {
