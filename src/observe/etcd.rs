@@ -108,6 +108,10 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
 async fn full_database(client: &Client, statuses: &BTreeMap<MemberId, MemberStatus>) -> FullDatabase {
     FullDatabase {
         file_bytes: statuses.iter().map(|(id, status)| (*id, status.db_size_bytes.unsigned_abs())).collect(),
+        in_use_bytes: statuses
+            .iter()
+            .map(|(id, status)| (*id, status.db_in_use_bytes.unsigned_abs()))
+            .collect(),
         is_compacted_by_kubernetes: client.is_compacted_by_kubernetes().await.into(),
     }
 }

@@ -42,6 +42,8 @@ pub struct UnitRecord {
     pub quota: Option<i64>,
     /// `lacks-defrag-space`: its disk has no space for the copy that a defragmentation writes, only for this many bytes.
     pub defrag_limit_bytes: Option<u64>,
+    /// `defragmented-full`: when a hook last tried to defragment its member during a NOSPACE alarm, as a Unix time.
+    pub defragmented_full_s: Option<u64>,
     /// `set-by-hand`: the settings that it has kept from the earlier charm's file, as JSON.
     pub set_by_hand: Option<String>,
     /// `v2-store`: whether it serves the old store.
@@ -179,6 +181,7 @@ impl UnitRecord {
             version: text("etcd-version").and_then(|version| version.parse().ok()),
             quota: text("quota-backend-bytes").and_then(|quota| quota.parse().ok()),
             defrag_limit_bytes: text("lacks-defrag-space").map(|bytes| bytes.parse().unwrap_or(0)),
+            defragmented_full_s: text("defragmented-full").and_then(|at_s| at_s.parse().ok()),
             set_by_hand: text("set-by-hand"),
             serves_v2: text("v2-store").is_some(),
             prepared_for: text("prepared-for").and_then(|minor| minor.parse().ok()),
@@ -240,6 +243,7 @@ impl UnitRecord {
             ("cluster-id".to_owned(), self.cluster.map(|id| id.to_string())),
             ("etcd-version".to_owned(), self.version.as_ref().map(ToString::to_string)),
             ("lacks-defrag-space".to_owned(), self.defrag_limit_bytes.map(|bytes| bytes.to_string())),
+            ("defragmented-full".to_owned(), self.defragmented_full_s.map(|at_s| at_s.to_string())),
             ("quota-backend-bytes".to_owned(), self.quota.map(|quota| quota.to_string())),
             ("set-by-hand".to_owned(), self.set_by_hand.clone()),
             ("v2-store".to_owned(), self.serves_v2.then(|| "served".to_owned())),
@@ -378,6 +382,7 @@ mod tests {
             version: "3.5.16".parse().ok(),
             quota: Some(8 << 30),
             defrag_limit_bytes: Some(1 << 20),
+            defragmented_full_s: Some(1_800_000_000),
             set_by_hand: Some(r#"{"max-wals":9}"#.into()),
             serves_v2: true,
             zone: Some("zone-a".into()),
@@ -409,7 +414,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 35);
+        assert_eq!(written.len(), 36);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

@@ -79,6 +79,8 @@ impl Etcd {
 pub struct FullDatabase {
     /// The size of the database file of each member that responded.
     pub file_bytes: BTreeMap<MemberId, u64>,
+    /// How much of each of those files is in use.
+    pub in_use_bytes: BTreeMap<MemberId, u64>,
     /// Whether Kubernetes usually compacts this database.
     pub is_compacted_by_kubernetes: Reading<bool>,
 }

@@ -317,6 +317,11 @@ pub fn fill_database(w: &mut World, file_mib: u64, in_use_mib: i64) {
     w.etcd.alarms = Reading::Known(vec![Alarm { member: None, kind: AlarmKind::NoSpace }]);
     w.etcd.full_database = Some(FullDatabase {
         file_bytes: w.last_known().iter().map(|member| (member.id, file_mib << 20)).collect(),
+        in_use_bytes: w
+            .last_known()
+            .iter()
+            .map(|member| (member.id, in_use_mib.unsigned_abs() << 20))
+            .collect(),
         is_compacted_by_kubernetes: Reading::Known(true),
     });
     if let OwnServer::Answering(own) = &mut w.etcd.own_server {
@@ -375,6 +380,7 @@ pub fn peer_of(unit: &etcd_charm_ports::juju::UnitName) -> Peer {
             sees_future_ca: false,
             ran_earlier_release: false,
             defrag_limit_bytes: None,
+            defragmented_full_s: None,
             is_data_lost: false,
             fails_startup_check: false,
             divergence: None,

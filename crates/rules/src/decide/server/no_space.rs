@@ -2,7 +2,8 @@
 //! unit can check the member's disk. Any unit disarms the alarm once all files are small enough.
 //!
 //! A full database grants no lock, so the sizes of the files say whose turn it is. A unit compacts, defragments and
-//! disarms at most once an hour each, and does nothing during a CORRUPT alarm.
+//! disarms at most once an hour each, and does nothing during a CORRUPT alarm. It defragments again sooner only if the
+//! data has shrunk, which cannot go on for ever.
 
 use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, PortAnswer, quota_bytes};
 
@@ -14,6 +15,8 @@ use crate::world::limits::FILLING_PERCENT;
 use crate::world::{FullDatabase, OwnServer, World, quota_restart};
 
 const INTERVAL_S: u64 = 3600;
+/// The share of the quota by which the data must shrink for another defragmentation within the interval.
+const SHRINKAGE_PERCENT: u64 = 10;
 const WARNING_S: u64 = 86_400;
 
 /// The steps of a recovery, in order.
@@ -29,7 +32,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     if oversized.is_empty() && !is_recent(w, record.disarmed_s) {
         return once(w, Step::DisarmNoSpace);
     }
-    if !oversized.contains(&own.member) || is_recent(w, record.defragmented_s) {
+    if !oversized.contains(&own.member) {
         return None;
     }
     let in_use = own.db_in_use_bytes.unsigned_abs();
@@ -42,7 +45,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     if !w.attempts.done(StepKind::MeasureFullDatabase) {
         return once(w, Step::MeasureFullDatabase);
     }
-    if next_in_turn(w) == Some(own.member) && fits(in_use, quota) {
+    if next_in_turn(w) == Some(own.member) && fits(in_use, quota) && !must_wait(w, own.member, quota) {
         return once(w, Step::DefragmentFullDatabase);
     }
     None
@@ -113,6 +116,25 @@ fn fits(bytes: u64, quota: u64) -> bool {
     bytes.saturating_mul(100) / quota < FILLING_PERCENT
 }
 
+/// Whether the member was defragmented too recently for another attempt. Only its own unit knows whether the data has
+/// shrunk since then.
+fn must_wait(w: &World, member: MemberId, quota: u64) -> bool {
+    let Some(own) = w.own_voter().filter(|own| own.member == member) else {
+        let mut peers = w.peers.all().filter(|peer| peer.record.member == Some(member));
+        return peers.any(|peer| is_recent(w, peer.record.defragmented_full_s));
+    };
+    let record = &w.host.member.no_space;
+    let before = record.in_use_before_defrag_bytes.unwrap_or(0);
+    let freed = before.saturating_sub(own.db_in_use_bytes.unsigned_abs());
+    let has_shrunk = freed.saturating_mul(100) / quota >= SHRINKAGE_PERCENT;
+    is_recent(w, record.defragmented_s) && !has_shrunk
+}
+
+/// Whether a defragmentation would make the member's file small enough.
+fn data_fits(full: &FullDatabase, member: MemberId, quota: u64) -> bool {
+    full.in_use_bytes.get(&member).is_some_and(|bytes| fits(*bytes, quota))
+}
+
 /// Kubernetes would discard this history itself, but it writes a key first, which fails during the alarm.
 fn may_compact(w: &World, full: &FullDatabase) -> bool {
     full.is_compacted_by_kubernetes.known() == Some(&true)
@@ -139,32 +161,29 @@ pub(crate) fn status(w: &World) -> HealthReason {
     }
 }
 
-/// Whether the data fits, and this unit knows of nothing that keeps the hooks from ending the alarm.
+/// Whether this unit knows of nothing that keeps the hooks from ending the alarm. A single member that cannot be
+/// defragmented stalls all the others.
 fn is_recovering(w: &World) -> bool {
-    let Some((full, own)) = w.etcd.full_database.as_ref().zip(w.own_voter()) else { return false };
+    let Some(full) = &w.etcd.full_database else { return false };
     let Some(quota) = quota_restart::quota(w).map(quota_bytes) else { return false };
+    let can_shrink = |member| data_fits(full, member, quota) && disk_limit_bytes(w, member).is_none();
     is_only_full(w)
+        && w.own_voter().is_some()
         && w.members().is_some()
-        && fits(own.db_in_use_bytes.unsigned_abs(), quota)
         && failure(w).is_none()
         && !is_recent(w, w.host.member.no_space.disarmed_s)
-        && !oversized_members(w, full, quota).into_iter().any(|member| disk_limit_bytes(w, member).is_some())
+        && oversized_members(w, full, quota).into_iter().all(can_shrink)
 }
 
 fn why_no_recovery(w: &World) -> Option<&'static str> {
     let full = w.etcd.full_database.as_ref()?;
-    let own = w.own_voter()?;
     let quota = quota_bytes(quota_restart::quota(w)?);
-    if !oversized_members(w, full, quota).contains(&own.member) {
-        return None;
-    }
-    if is_recent(w, w.host.member.no_space.defragmented_s) {
+    let oversized = oversized_members(w, full, quota);
+    if oversized.iter().any(|member| must_wait(w, *member, quota)) {
         return Some("it has already done so within the last hour");
     }
-    if fits(own.db_in_use_bytes.unsigned_abs(), quota) || may_compact(w, full) {
-        return None;
-    }
-    if *full.is_compacted_by_kubernetes.known()? {
+    let has_too_much_data = oversized.iter().any(|member| !data_fits(full, *member, quota));
+    if has_too_much_data && is_recent(w, w.host.member.no_space.compacted_s) {
         return Some("too much data remains after a compaction");
     }
     None

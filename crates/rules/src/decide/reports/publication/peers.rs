@@ -137,6 +137,7 @@ fn own_record(w: &World) -> UnitRecord {
         version: Some(status.version.clone()),
         quota: quota_restart::quota(w),
         defrag_limit_bytes: defragmentation::disk_limit_bytes(w, status.member),
+        defragmented_full_s: w.host.member.no_space.defragmented_s,
         set_by_hand: ByHand::found(w).line(),
         serves_v2: w.etcd.v2_store != V2Store::Off,
         prepared_for: v2_cleanup::ready_for(w),

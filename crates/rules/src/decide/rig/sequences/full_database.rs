@@ -1,6 +1,8 @@
 //! A database at its quota while members are down or lagging. With a quorum, the operator must be able to end the alarm
 //! without repairing or removing a unit.
 
+use std::collections::BTreeMap;
+
 use etcd_charm_ports::etcd::{Alarm, AlarmKind};
 use proptest::prelude::*;
 
@@ -42,8 +44,13 @@ impl Model {
         let size = |unit: &Unit| {
             Some((self.servers.disk(unit.number)?.member, self.file_bytes(unit).unsigned_abs()))
         };
+        let file_bytes = BTreeMap::from_iter(self.serving_units().filter_map(size));
         w.etcd.full_database = Some(FullDatabase {
-            file_bytes: self.serving_units().filter_map(size).collect(),
+            in_use_bytes: file_bytes
+                .keys()
+                .map(|member| (*member, self.bytes_in_use().unsigned_abs()))
+                .collect(),
+            file_bytes,
             is_compacted_by_kubernetes: Reading::Known(false),
         });
         if let OwnServer::Answering(own) = &mut w.etcd.own_server {

@@ -4,8 +4,10 @@ use etcd_charm_ports::etcd::Alarm;
 
 use super::*;
 use crate::decide::reports::diagnosis::Diagnosis;
+use crate::decide::reports::publication::publication;
 use crate::decide::rig::check::verdict;
 use crate::decide::rig::worlds::{answer_ports, done, fill_database, settled, three};
+use crate::relations::cluster::UnitRecord;
 use crate::world::{Health, Membership, Reading};
 
 /// The default quota is 2048 MiB, and unit 0 has the raft leader.
@@ -87,6 +89,54 @@ fn a_member_is_defragmented_if_that_helps_and_at_most_once_an_hour() {
     assert_prevented(&w, Step::DefragmentFullDatabase, &changes);
 }
 
+/// A unit whose member has grown again since its defragmentation, before which this much was in use.
+fn regrown(own: u32, before_mib: u64, in_use_mib: i64) -> World {
+    let mut w = full(own, in_use_mib);
+    w.host.member.no_space.defragmented_s = Some(w.now_s - 60);
+    w.host.member.no_space.in_use_before_defrag_bytes = Some(before_mib << 20);
+    w
+}
+
+#[test]
+fn a_member_is_defragmented_again_once_its_data_has_shrunk_by_a_tenth_of_the_quota() {
+    let w = regrown(1, 1005, 800);
+    let changes: [fn(&mut World); 2] =
+        [|w| fill_database(w, 2048, 801), |w| w.host.member.no_space.in_use_before_defrag_bytes = None];
+    assert_prevented(&w, Step::DefragmentFullDatabase, &changes);
+    assert_eq!(status(&w), HealthReason::NoSpaceRecovering);
+}
+
+#[test]
+fn a_recent_defragmentation_delays_neither_a_compaction_nor_a_measurement() {
+    let mut w = regrown(1, 1600, 1600);
+    w.attempts.done.clear();
+    assert_eq!(next(&w), Some(Next::Do(Step::CompactFullDatabase)));
+    w.host.member.no_space.compacted_s = Some(w.now_s);
+    assert_eq!(next(&w), Some(Next::Do(Step::MeasureFullDatabase)));
+}
+
+#[test]
+fn the_raft_leader_claims_no_recovery_while_a_follower_has_to_wait() {
+    let follower = regrown(1, 800, 800);
+    let (_, changes) = publication(&follower, "token").unit.remove(0);
+    let databag = changes.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    let mut leader = full(0, 800);
+    leader.peers.units.get_mut(&follower.unit).unwrap().record.defragmented_full_s =
+        UnitRecord::read(&databag).defragmented_full_s;
+    assert!(Reason::from(status(&leader)).to_string().ends_with("within the last hour"));
+    leader.now_s += 3600;
+    assert_eq!(status(&leader), HealthReason::NoSpaceRecovering);
+}
+
+#[test]
+fn a_defragmented_member_claims_no_recovery_while_another_has_too_much_data() {
+    let mut w = full(1, 1500);
+    resize(&mut w, 101, 1500);
+    assert_eq!(status(&w), HealthReason::NoSpaceRecovering);
+    w.etcd.full_database.as_mut().unwrap().in_use_bytes.insert(MemberId(100), 1700 << 20);
+    assert_eq!(status(&w), HealthReason::NoSpace);
+}
+
 #[test]
 fn members_take_turns_with_the_raft_leader_last() {
     let mut worlds = [0, 1, 2].map(|own| full(own, 20));
@@ -137,6 +187,7 @@ fn the_status_says_why_the_alarm_remains() {
     w.host.member.no_space.compacted_s = Some(w.now_s);
     assert!(shown(&w).ends_with("too much data remains after a compaction"));
     w.etcd.full_database.as_mut().unwrap().is_compacted_by_kubernetes = Reading::Known(false);
+    w.host.member.no_space.compacted_s = None;
     assert_eq!(status(&w), HealthReason::NoSpace);
     w.host.member.no_space.defragmented_s = Some(w.now_s);
     assert!(shown(&w).ends_with("within the last hour"));
