@@ -50,7 +50,11 @@ pub(crate) fn trouble(w: &World) -> Option<Reason> {
     let authority = match &w.authority.relation {
         _ if w.authority.is_internal() => "the internal CA",
         Some((_, authority)) => authority,
-        None => return Some(CertificateReason::NoAuthority.into()),
+        None => {
+            return Some(
+                CertificateReason::NoAuthority { application: w.unit.application().to_owned() }.into(),
+            );
+        }
     };
     match &w.authority.answer {
         // Reported in addition to the healthy status: etcd keeps running with what it has.
@@ -190,7 +194,7 @@ mod tests {
             "blocked This unit's certificates have expired, so nobody accepts them (check its clock too): ";
         assert_eq!(told(&w), format!("{expired}waiting for new ones from easyrsa"));
         w.authority.relation = None;
-        assert_eq!(told(&w), format!("{expired}Missing relation to certificate authority."));
+        assert!(told(&w).starts_with(&format!("{expired}Missing relation to certificate authority.")));
         (w.etcd.membership, w.peers.units) = (Membership::NobodyToAsk, Default::default());
         assert!(told(&w).starts_with(expired), "a single member: {}", told(&w));
     }

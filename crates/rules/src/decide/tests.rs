@@ -29,7 +29,9 @@ fn a_new_unit_installs_then_asks_for_certificates() {
     let told = "waiting Requesting TLS certificates from easyrsa: waiting for the client certificate";
     assert_eq!(done(next(&w)).to_string(), told);
     w.authority.relation = None;
-    assert_eq!(done(next(&w)).to_string(), "blocked Missing relation to certificate authority.");
+    let told = "Missing relation to certificate authority. Relate one, or run juju config etcd \
+        certificate_authority=internal";
+    assert_eq!(done(next(&w)).in_table(), told);
 }
 
 #[test]
@@ -413,7 +415,7 @@ fn without_its_authority_etcd_keeps_running_and_the_status_says_so() {
     let mut w = settled(0, &three());
     w.authority.relation = None;
     w.authority.answer = AuthorityReply::Nothing;
-    assert_eq!(done(next(&w)).to_string(), "blocked Missing relation to certificate authority.");
+    assert!(done(next(&w)).to_string().starts_with("blocked Missing relation to certificate authority."));
 }
 
 #[test]

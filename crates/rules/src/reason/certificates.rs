@@ -8,10 +8,13 @@ reasons! {
     /// Why this unit, or a client, lacks the certificates that it should have.
     pub enum CertificateReason;
 
-    NoAuthority
-        Blocked: "Missing relation to certificate authority.",
-        help: "etcd cannot start without certificates. If etcd is already running, it keeps running. Run `juju \
-            config etcd certificate_authority=internal`, or [relate a certificate \
+    NoAuthority { application: String = "etcd" }
+        Blocked: "Missing relation to certificate authority. Relate one, or run juju config {application} \
+            certificate_authority=internal",
+        short: "Missing relation to certificate authority",
+        next: "run juju config {application} certificate_authority=internal",
+        help: "etcd cannot start without certificates. If etcd is already running, it keeps running. The command \
+            selects the charm's own CA. Alternatively, [relate a certificate \
             provider](../how-to/certificates.md#use-a-certificate-provider).";
     RelationUnread { unread: Unread = "relation certificates:1 cannot be read: …" }
         Blocked: "No TLS certificates: {unread}",

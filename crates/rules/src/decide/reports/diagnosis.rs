@@ -109,12 +109,10 @@ fn problems_in(w: &World, reason: &Reason) -> Vec<Advice> {
 }
 
 pub(super) fn with_remedy(w: &World, reason: &Reason) -> Advice {
-    let application = w.unit.application();
     match reason {
-        // Scripts compare this status as a whole, so it has no remedy of its own.
-        Reason::Certificate(CertificateReason::NoAuthority) => Advice::from(format!(
-            "{reason} Relate a provider (juju integrate {application}:certificates PROVIDER), or use the charm's \
-             own CA (juju config {application} certificate_authority=internal)"
+        // The table of `juju status` has no space for this second command.
+        Reason::Certificate(CertificateReason::NoAuthority { application }) => Advice::from(format!(
+            "{reason}; to relate one: juju integrate {application}:certificates PROVIDER"
         )),
         // The warnings are listed separately.
         Reason::CaChange { progress, .. } => progress.to_string().into(),

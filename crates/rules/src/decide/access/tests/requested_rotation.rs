@@ -98,7 +98,7 @@ fn a_rotation_ends_when_the_provider_is_removed() {
     cluster.theft.server_certificates.clear();
     cluster.units.iter_mut().for_each(|unit| unit.world.authority.relation = None);
     cluster.wait(0);
-    assert_eq!(cluster.status(1), "blocked Missing relation to certificate authority.");
+    assert!(cluster.status(1).starts_with("blocked Missing relation to certificate authority."));
 }
 
 #[test]

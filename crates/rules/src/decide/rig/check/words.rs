@@ -9,7 +9,7 @@ use crate::reason::{OptionReason, Reason};
 const CHARACTERS_MAX: usize = 1000;
 
 /// Ways in which a message without typed remedies says what to do: a command, an action, an option, or where to look.
-const REMEDIES: [&str; 25] = [
+const REMEDIES: [&str; 24] = [
     "correct ",
     "fix the cause",
     "check ",
@@ -33,7 +33,6 @@ const REMEDIES: [&str; 25] = [
     "unmount",
     "fuser ",
     "remove this unit",
-    "Missing relation",
     "give it ",
 ];
 

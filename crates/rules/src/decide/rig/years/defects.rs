@@ -55,7 +55,9 @@ impl Cluster {
         let unit = self.units.get_mut(&number).unwrap();
         match self.defect {
             Some(Defect::AlwaysGreen) => unit.status = Some(healthy(1)),
-            Some(Defect::BlamesAuthority) => unit.status = Some(CertificateReason::NoAuthority.into()),
+            Some(Defect::BlamesAuthority) => {
+                unit.status = Some(CertificateReason::NoAuthority { application: "etcd".into() }.into())
+            }
             Some(Defect::RestartsInEveryHook) if unit.server.is_some() => self.start_server(number),
             _ => {}
         }
