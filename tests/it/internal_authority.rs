@@ -13,6 +13,9 @@ fn certificates_come_from_the_application_itself(kind: Kind) {
     model.deploy_etcd(1);
     model.wait_all_blocked("Missing relation");
     assert_as_documented(&model, "etcd/0", "A missing relation");
+    let steps = model.run_action("etcd/0", &["checkup"])["steps"].to_string();
+    assert!(steps.starts_with("\"1. certificates: Missing relation"), "{steps}");
+    assert!(!steps.contains("can connect"), "{steps}");
     // The hook is killed repeatedly while it creates the authority and passes it to Juju: the result must
     // still be one authority.
     model.kill_hooks("etcd/0", &["--hook", "config-changed", "--call", "7", "--step", "7", "--after"]);

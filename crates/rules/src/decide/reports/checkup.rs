@@ -19,7 +19,7 @@ pub use self::database::large_wal;
 pub use self::exposure::client_certificates;
 use self::topic::Topic;
 use crate::world::comparison::Verdict;
-use crate::world::{Reading, World};
+use crate::world::{Data, Reading, World};
 use etcd_charm_ports::etcd::Users;
 use strum::IntoEnumIterator as _;
 
@@ -96,6 +96,11 @@ impl Finding {
         Finding::new("unknown, because some members are not responding").run(w, "health")
     }
 
+    /// For a topic that cannot be judged before the cluster exists.
+    fn not_started(w: &World) -> Finding {
+        Finding::new("unknown, because etcd has not started yet").see_status(w)
+    }
+
     /// For a topic that is ok by etcd's configuration file; `None` once the servers run on their files.
     fn until_restarted(w: &World) -> Option<Finding> {
         let is_due_elsewhere = w.peers.existing().any(|(_, peer)| peer.port_trust.is_restart_due);
@@ -160,11 +165,23 @@ pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
         let findings = listed.map(|one| one.finding.clone()).chain(own.clone());
         Check { topic: topic.into(), finding: findings.reduce(Finding::and) }
     };
-    own.into_iter().map(check).collect()
+    let mut checks = Vec::from_iter(own.into_iter().map(check));
+    // Whatever keeps etcd from starting has to be mended before these topics can be judged.
+    let not_started = Some(Finding::not_started(w));
+    checks.sort_by_key(|check| check.finding == not_started);
+    checks
+}
+
+/// Whether no unit is known to have run a server.
+fn has_never_run(w: &World) -> bool {
+    w.cluster().is_none() && w.host.server.config.is_none() && w.host.disk.data == Data::Empty
 }
 
 /// What `checkup` adds to the diagnosis: its measurements, and advice for production.
 fn own_finding(topic: Topic, w: &World, measured: &Measured) -> Option<Finding> {
+    if topic.needs_server() && has_never_run(w) {
+        return Some(Finding::not_started(w));
+    }
     match topic {
         Topic::Options => cluster::options(w),
         Topic::SameData => cluster::same_data(w, measured),

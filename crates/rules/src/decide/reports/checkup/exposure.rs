@@ -6,6 +6,7 @@ use super::Finding;
 use crate::decide::access::listing::Rights;
 use crate::decide::access::{expiry, listing};
 use crate::decide::certificates;
+use crate::decide::reports::diagnosis::with_remedy;
 use crate::relations::Endpoint;
 use crate::relations::access::Holder;
 use crate::remedy::joined;
@@ -50,7 +51,10 @@ fn unrestricted_prometheus(w: &World, users: &Reading<Users>) -> Option<Finding>
 /// The status shows only the most serious problem, which may hide a certificate that is about to expire.
 pub(super) fn certificates(w: &World) -> Option<Finding> {
     if w.host.tls.certificates.is_none() {
-        return Some(Finding::new("this unit has no certificates").see_status(w));
+        return Some(match certificates::trouble(w) {
+            Some(cause) => Finding::new(with_remedy(w, &cause).to_string()),
+            None => Finding::new("this unit has no certificates").see_status(w),
+        });
     }
     let urgent = certificates::expired(w).or_else(|| certificates::not_renewed(w));
     urgent.map(|reason| Finding::new(reason.to_string()))

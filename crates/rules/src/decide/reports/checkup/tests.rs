@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::decide::Next;
-use crate::decide::rig::worlds::{consumer, converge_files, free, member, set_lifetime, settled, three};
+use crate::decide::rig::worlds::{
+    consumer, converge_files, free, member, ready, set_lifetime, settled, three,
+};
 use crate::options::{Calendar, Options};
 use crate::relations::access::{Grant, Holder};
 use crate::relations::port_trust::{Anchor, Trust};
@@ -14,7 +16,7 @@ use crate::state::healed::Healed;
 use crate::step::Step;
 use crate::world::backups::{BackupReport, BackupService, Figures, PrivateKeys};
 use crate::world::lifetimes::Role;
-use crate::world::{ConfigFile, Health, Membership, MonitorService, RestartDue};
+use crate::world::{AuthorityReply, ConfigFile, Health, Membership, MonitorService, RestartDue};
 
 struct Scene {
     w: World,
@@ -94,6 +96,22 @@ fn unknown<T>() -> Reading<T> {
 fn a_cluster_that_lacks_nothing_has_no_steps() {
     let Scene { w, measured } = Scene::ready_for_production();
     assert_eq!(steps(&all(&w, &measured)), None);
+}
+
+#[test]
+fn a_cluster_that_has_never_run_needs_its_ca_first() {
+    let mut scene = Scene { w: ready(0), ..Scene::in_zones(&["a"]) };
+    scene.w.authority.relation = None;
+    scene.w.authority.answer = AuthorityReply::Nothing;
+    scene.w.host.tls.credentials = None;
+    scene.w.host.tls.certificates = None;
+    scene.measured.data = Verdict::Unknown("no member responds".into());
+    let steps = steps(&all(&scene.w, &scene.measured)).unwrap();
+    assert!(steps.starts_with("1. certificates: Missing relation"), "{steps}");
+    assert_eq!(steps.matches("juju config etcd certificate_authority=internal").count(), 1, "{steps}");
+    for topic in ["same-data", "client-port"] {
+        assert!(scene.told(topic).starts_with("unknown, because etcd has not started yet"), "{steps}");
+    }
 }
 
 #[test]

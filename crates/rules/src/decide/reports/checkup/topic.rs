@@ -33,6 +33,12 @@ pub(super) enum Topic {
 }
 
 impl Topic {
+    /// Whether only a cluster that has started can show how the topic stands.
+    pub(super) fn needs_server(self) -> bool {
+        use Topic::*;
+        matches!(self, SameData | Alarms | Links | Voters | Zones | Room | ClientPort | Compaction | Etcd)
+    }
+
     /// Only a warning about work in progress has no topic.
     #[deny(clippy::wildcard_enum_match_arm, reason = "each new warning must declare its topic")]
     pub(super) fn of_warning(warning: &Warning) -> Option<Topic> {
