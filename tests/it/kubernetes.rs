@@ -1,7 +1,7 @@
 //! Kubernetes' own API server is etcd's client. It keeps a cache and writes through every step, and stays right
 //! without a restart.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::sim::{Kind, Kubernetes, Model};
 use crate::{PRESENT, on_kinds};
@@ -12,6 +12,8 @@ on_kinds!(kubernetes_stays_right_through_a_restart_and_two_restores: NEWEST; OLD
 fn kubernetes_stays_right_through_a_restart_and_two_restores(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
     let mut kubernetes = Kubernetes::deploy(&model);
+    let secret = json!({ "metadata": { "name": "password" } });
+    kubernetes.request("POST", "/api/v1/namespaces/default/secrets", &secret);
     let kept = attach_a_snapshot(&model);
 
     let servers = || model.units("etcd").iter().map(|unit| model.server_pid(unit)).collect::<Vec<_>>();
@@ -21,7 +23,8 @@ fn kubernetes_stays_right_through_a_restart_and_two_restores(kind: Kind) {
     kubernetes.judge("a rolling restart", 3);
 
     let restore = || {
-        model.run_action(&model.leader(), &["restore"]);
+        let results = model.run_action(&model.leader(), &["restore"]);
+        assert!(results["restore"]["warning"].to_string().contains("these keys: one (aesgcm)"), "{results}");
         model.settle(3);
         model.assert_one_cluster();
     };

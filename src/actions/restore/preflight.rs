@@ -79,6 +79,7 @@ pub(super) async fn run(world: &World, attached: &Attached, tools: &Tools) -> Pr
     let keys = inventory.as_ref().map_or("the keys".to_owned(), |it| counted(it.keys, "key", "keys"));
     let summary = format!("{keys} from {}", attached.subject());
     let clients = inventory.map(|inventory| inventory.clients).unwrap_or_default();
+    warnings.extend(clients.encryption_warning());
     Preflight { results, warnings, prepared, clients, summary }
 }
 

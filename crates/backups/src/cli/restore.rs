@@ -50,6 +50,7 @@ pub(super) async fn run(session: &Session<'_>, given: &Restore) -> Result<Output
             lines.push(format!("output: {name}"));
             let tool = version.as_ref().map_or(Tool::CURRENT, Tool::of);
             warnings.extend(cautions(&snapshot, next_users, tool).into_iter().map(str::to_owned));
+            warnings.extend(snapshot.clients.encryption_warning());
             let first = revision::first(clock::now_s(), source.highest_revision());
             tool.command(name, first - snapshot.contents.last_key_revision)
         }

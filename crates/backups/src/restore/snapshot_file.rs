@@ -13,6 +13,7 @@ use etcd_charm_ports::etcd::{self, Contents, UsersVersion};
 use etcd_charm_ports::host::files;
 use tokio::task::spawn_blocking;
 
+use super::clients::Clients;
 use super::log_reader::Reader;
 use super::plan::Plan;
 use super::rebuild;
@@ -27,6 +28,7 @@ pub struct Snapshot {
     pub contents: Contents,
     pub users: UsersVersion,
     pub keys: u64,
+    pub clients: Clients,
 }
 
 /// Writes the plan's revision to `output`, which must be on the file system of the reader's scratch directory. Only
@@ -54,10 +56,13 @@ fn finish(database: &Path, reached: Point) -> io::Result<Snapshot> {
         file.write_all(sum.as_ref())?;
     }
     file.sync_all()?;
+    let mut clients = Clients::default();
+    let keys = etcd::inspect_keys(database, &mut |key, value| clients.add(key, value))?;
     Ok(Snapshot {
         reached,
         contents: etcd::describe(database)?,
         users: UsersVersion::read(database)?,
-        keys: etcd::count_keys(database)?,
+        keys,
+        clients,
     })
 }
