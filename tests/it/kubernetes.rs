@@ -1,9 +1,11 @@
 //! Kubernetes' own API server is etcd's client. It keeps a cache and writes through every step, and stays right
 //! without a restart.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
-use crate::sim::{Kind, Kubernetes, Model};
+use crate::sim::{Kind, Kubernetes, Model, wait_until};
 use crate::{PRESENT, on_kinds};
 
 on_kinds!(kubernetes_stays_right_through_a_restart_and_two_restores: NEWEST; OLD, PRESENT);
@@ -45,13 +47,49 @@ fn attach_a_snapshot(model: &Model) -> u64 {
     snapshot["revision"].as_str().unwrap().parse().unwrap()
 }
 
+on_kinds!(etcds_compaction_beside_that_of_kubernetes_disturbs_no_watch: NEWEST; OLD, PRESENT);
+
+/// etcd keeps more history than the API server does, as it would with a retention of hours.
+fn etcds_compaction_beside_that_of_kubernetes_disturbs_no_watch(kind: Kind) {
+    const COMPACTIONS: usize = 3;
+    let model = Model::with_cluster(kind, 1);
+    model.configure("auto_compaction_retention=7s").settle(1);
+    let kubernetes = Kubernetes::deploy_with(&model, "--etcd-compaction-interval=3s");
+    let mut watch = kubernetes.watch();
+
+    let before = periodic_compactions(&model);
+    let mut by_kubernetes = BTreeSet::new();
+    wait_until("compactions by the API server", || {
+        by_kubernetes.extend(revision_compacted_by_kubernetes(&model));
+        // The first of these may be from before the watch.
+        by_kubernetes.len() > COMPACTIONS
+    });
+    wait_until("compactions by etcd", || periodic_compactions(&model) >= before + COMPACTIONS);
+    watch.assert_undisturbed();
+    model.assert_no_hook_failed();
+}
+
+/// How often etcd's own compactor has finished. That includes the runs for which a client had left nothing to discard.
+fn periodic_compactions(model: &Model) -> usize {
+    let log = model.shell("etcd/0", "journalctl -u snap.etcd.etcd -o cat");
+    log.matches("completed auto periodic compaction").count()
+}
+
+/// The revision of etcd's last compaction, if the API server has requested it.
+fn revision_compacted_by_kubernetes(model: &Model) -> Option<u64> {
+    let requested: u64 = model.get("etcd/0", "compact_rev_key").parse().ok()?;
+    let metrics = model.shell("etcd/0", "curl -s http://127.0.0.1:2381/metrics");
+    let expected = format!("etcd_debugging_mvcc_compact_revision {requested}");
+    metrics.lines().any(|line| line == expected).then_some(requested)
+}
+
 mod long {
     use std::time::Duration;
 
     use super::*;
     use crate::certificates::{authorities, changed};
     use crate::defragmenting;
-    use crate::sim::{DATA, wait_until};
+    use crate::sim::DATA;
     use crate::walking::move_to;
 
     /// The control plane takes a minute to restart the API server: for both CAs, and for the new one alone.

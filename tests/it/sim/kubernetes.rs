@@ -6,6 +6,7 @@
 
 mod controllers;
 mod judge;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::process::Child;

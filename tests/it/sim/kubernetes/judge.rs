@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 /// Where Kubernetes keeps the writer's ConfigMaps.
-const OBJECTS: &str = "/registry/configmaps/default/";
+pub const OBJECTS: &str = "/registry/configmaps/default/";
 /// No test writes this much: a revision that is so far ahead belongs to another history.
 const LEAP: u64 = 1_000_000;
 
