@@ -57,7 +57,10 @@ pub fn three_commands_give_undo_and_restore(model: &Model) {
     }
     let leader = model.leader();
     wait_until("the advice to restore", || {
-        model.check_all().shown(&leader).contains("restore revision=latest")
+        model
+            .check_all()
+            .shown(&leader)
+            .contains("run the restore action on the leader, with revision=latest")
     });
     model.run_action(&leader, &["restore", "revision=latest"]);
     model.settle(3);
