@@ -104,7 +104,7 @@ options:
       server CA, and every client must then load the new one.
 
       With `client_authority=relation`, the server CA also signs the shared client certificate and the certificates of
-      applications related to the `db` and `prometheus` endpoints.
+      applications related to the `db` endpoint.
   ca_change_delay:
     type: string
     default: 10m

@@ -4,7 +4,7 @@
 //! Its other arguments:
 //!
 //! - `local=ADDRESS` serves the metrics without TLS, and `remote=ADDRESS` with TLS.
-//! - `etcd=URL` follows the health that etcd reports there.
+//! - `etcd=URL` follows the health that etcd reports there, and relays its metrics.
 //! - `backups` says that the operator has asked for backups.
 //! - `ca-change=SECONDS` says when the charm will next switch to another CA, in Unix time.
 //! - `shared=BEGIN..END` is the lifetime of the server CA's shared client certificate, which this service cannot read.
@@ -39,6 +39,10 @@ pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
             Some(("client", client)) => {
                 let (name, life) = client.split_once(':').context("client= needs NAME:BEGIN..END")?;
                 settings.clients.insert(name.to_owned(), validity(life)?);
+            }
+            Some(("etcd", url)) => {
+                settings.etcd_url = Some(url.to_owned());
+                tasks.push(argument);
             }
             None if argument == "diverged" => settings.has_diverged = true,
             None if argument == "backups" => settings.has_store = true,

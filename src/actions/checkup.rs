@@ -49,13 +49,12 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         (sync, verdict, usage::with_history(&world.host, USAGE_TIMEOUT, tools).await)
     };
     // One after another, the timeouts of an unreachable store and member would outlast `juju run`.
-    let ((sync, data, usage), is_store_shared, stored, missing_keys, kubernetes, users, with_links) = tokio::join!(
+    let ((sync, data, usage), is_store_shared, stored, missing_keys, kubernetes, with_links) = tokio::join!(
         Box::pin(members),
         measure(is_shared),
         stored(world, tools),
         Box::pin(missing_keys(world)),
         kubernetes(world),
-        Box::pin(super::clients::users(world)),
         Box::pin(observe::with_contacts(world.clone()))
     );
     // The comparison may have changed what the rules know about the members' data.
@@ -70,7 +69,6 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         missing_keys: missing_keys.into(),
         kubernetes: kubernetes.into(),
         data,
-        users,
         last_status: status.reported().map(|reported| reported.message.to_string()),
         failed_work: status.failed_work().to_vec(),
     };

@@ -23,7 +23,7 @@ pub(crate) struct Revoke {
 }
 
 /// etcd's users and roles. The world has them only on the leader.
-pub(super) async fn users(world: &World) -> Reading<Users> {
+async fn users(world: &World) -> Reading<Users> {
     match world.members() {
         Some(_) => observe::ask_users(&Servers::voters(world), &world.host, false).await.into(),
         None => Reading::Unknown("no quorum is reachable".to_owned()),

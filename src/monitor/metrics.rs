@@ -37,10 +37,13 @@ pub(super) struct Settings {
     pub clients: BTreeMap<String, Validity>,
     /// No majority has confirmed this member's data in the last comparison.
     pub has_diverged: bool,
+    /// Where etcd serves its own metrics to this machine.
+    pub etcd_url: Option<String>,
 }
 
 /// The text of all metrics at this moment.
-pub(super) fn now(Settings { has_store, ca_change_s, shared, clients, has_diverged }: Settings) -> String {
+pub(super) fn now(settings: Settings) -> String {
+    let Settings { has_store, ca_change_s, shared, clients, has_diverged, .. } = settings;
     let text = |name| record::text(format!("{COMMON}/{name}.crt")).ok().flatten().unwrap_or_default();
     let trusted = Bundle::parse(&text("ca")).unwrap_or_default();
     let mut in_use =

@@ -25,9 +25,10 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<Ac
     let (mut trouble, mut secrets_to_keep) = (None, None);
     for step in last_steps::all(world, &access) {
         match step {
-            LastStep::Sign { grant, name, ca } => {
-                let pair = issuing::client(&ca, &name, None)?;
-                access.grants.entry(grant).and_modify(|grant| grant.renew(pair.certificate, Some(pair.key)));
+            LastStep::Sign { grant: key, name, ca } => {
+                let Some(grant) = access.grants.get_mut(&key) else { continue };
+                let pair = issuing::for_holder(grant.holder, &ca, &name)?;
+                grant.renew(pair.certificate, Some(pair.key));
             }
             LastStep::Answer { grant: key, relation, contents } => {
                 let Some(grant) = access.grants.get_mut(&key) else { continue };

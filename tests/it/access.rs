@@ -1,5 +1,6 @@
 //! Only whom etcd was told of gets in: the table in SECURITY.md is made here, with real connections.
 
+mod prometheus;
 mod requests;
 mod secrets;
 mod table;
@@ -21,6 +22,8 @@ fn who_can_do_what(kind: Kind) {
     }
     model.deploy_charm("consumer", "proxy");
     model.integrate("proxy:proxy", "etcd:proxy");
+    model.deploy_charm("prometheus", "prometheus");
+    model.integrate("prometheus", "etcd");
     for (name, version) in [("shop", "version=1"), ("older", "version=0")] {
         model.run(&["deploy", &test_charm("requirer"), name, "--config", version]);
         model.integrate(name, "etcd:etcd-client");
@@ -66,6 +69,7 @@ fn who_can_do_what(kind: Kind) {
     model.reset("client_access,client_prefixes").settle(1);
     assert_eq!(model.etcdctl("etcd/0", "user list"), "root\ntheirs\n");
     model.shell("etcd/0", &etcdctl("confined", "put /registry/key value"));
+    assert!(!model.attempt(&["ssh", "etcd/0", &etcdctl("prometheus", "get /registry/key")]).status.success());
     assert!(!model.attempt(&["ssh", "etcd/0", &etcdctl("shop", "get /shop/key")]).status.success());
     model.assert_no_hook_failed();
 }

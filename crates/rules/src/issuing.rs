@@ -8,7 +8,7 @@ use etcd_charm_ports::etcd::ROOT;
 use etcd_charm_ports::tls::{self, Authority, Certificate, DAY_S, Request, Validity};
 
 use crate::decide::certificates::internal_authority::Issue;
-use crate::relations::access::Authorities;
+use crate::relations::access::{Authorities, Holder, metrics_serial};
 use crate::relations::authority::{Draft, SHARED_NAME};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{OF_CLIENTS, OF_MEMBERS};
@@ -95,6 +95,12 @@ fn lifetime(ca: &Pair, until_s: Option<u64>) -> Result<Validity> {
 /// A client's pair, which ends with its CA unless `until_s` is earlier (Unix time, in seconds).
 pub fn client(ca: &Pair, name: &str, until_s: Option<u64>) -> Result<Pair> {
     sign(ca, name, &[], lifetime(ca, until_s)?, None)
+}
+
+/// The pair for a grant that the leader signs for. It ends with its CA.
+pub fn for_holder(holder: Holder, ca: &Pair, name: &str) -> Result<Pair> {
+    let serial = (holder == Holder::Prometheus).then(metrics_serial);
+    sign(ca, name, &[], lifetime(ca, None)?, serial.as_deref())
 }
 
 /// A pair for a client that logs in with a password. Its certificate has no common name, so it identifies no user.

@@ -8,7 +8,7 @@ const PAIRS: &str = "/root/pairs";
 const SECURITY: &str = include_str!("../../../SECURITY.md");
 
 /// The row's title, the holder's directory, and the key that it tries.
-const ROWS: [(&str, &str, &str); 17] = [
+const ROWS: [(&str, &str, &str); 18] = [
     ("no certificate", "none", "/registry/key"),
     ("a certificate from an unrelated CA", "foreign", "/registry/key"),
     ("a third party's certificate from the server CA", "signed", "/registry/key"),
@@ -19,6 +19,7 @@ const ROWS: [(&str, &str, &str); 17] = [
     ("a consumer on `etcd-client`, within its prefix", "shop", "/shop/key"),
     ("a consumer on `etcd-client`, outside its prefix", "shop", "/registry/key"),
     ("a consumer on `proxy`", "proxy", "/registry/key"),
+    ("a related Prometheus", "prometheus", "/registry/key"),
     ("a person", "person", "/registry/key"),
     ("a password login, without the password", "anonymous", "/theirs/key"),
     ("a password login, with the password, within its role", "login", "/theirs/key"),
@@ -68,6 +69,10 @@ pub fn gather(model: &Model) {
     for name in ["consumer", "confined", "removed", "proxy"] {
         carry(model, &format!("{name}/0"), DATA, name);
     }
+    let copy =
+        "cd /var/lib/prometheus/etcd-*/ && cp client_cert /tmp/client.crt && cp client_key /tmp/client.key";
+    model.shell("prometheus/0", copy);
+    carry(model, "prometheus/0", "/tmp", "prometheus");
     ["person", "revoked"].into_iter().for_each(|name| pack(model, name));
     for name in ["anonymous", "login", "revoked-login"] {
         pack_with(model, name, &["password-login=true"]);

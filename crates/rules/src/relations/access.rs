@@ -34,6 +34,12 @@ pub fn successor(key: &str) -> Option<&str> {
     key.strip_prefix(EARLIER)
 }
 
+/// The serial number of every certificate for Prometheus. It is always in the revocation list, so no member admits such
+/// a certificate even for a moment. The monitor service does not read that list.
+pub fn metrics_serial() -> String {
+    serial_for("metrics only")
+}
+
 /// One generation of the member CA and the client CA, with their keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authorities {
@@ -252,12 +258,12 @@ impl AccessList {
 
     /// Ends a grant and its earlier grant, and has their certificates refused. The epoch grows, so that the members
     /// restart and open connections end. That is not needed for a removed unit, which has had all data anyway, nor for
-    /// a client that may read no keys, which has no watch.
+    /// Prometheus, which etcd never admits.
     pub fn end(&mut self, key: &str) {
         let Some(grant) = self.grants.remove(key) else { return };
         self.end(&earlier(key));
-        let has_keys = grant.confined.as_ref().is_none_or(|(_, prefixes)| !prefixes.is_empty());
-        self.epoch += u64::from(grant.holder != Holder::Unit && has_keys && !grant.serials.is_empty());
+        let is_client = !matches!(grant.holder, Holder::Unit | Holder::Prometheus);
+        self.epoch += u64::from(is_client && !grant.serials.is_empty());
         let ended = if grant.holder == Holder::EtcdClient { &mut self.withdrawn } else { &mut self.revoked };
         ended.extend(grant.serials);
     }
@@ -266,8 +272,8 @@ impl AccessList {
     /// hooks. People get theirs from an action, units sign their own, and consumers on `etcd-client` bring theirs.
     pub fn issues_for(&self, holder: Holder) -> bool {
         match holder {
-            Holder::Db | Holder::Prometheus | Holder::Shared => self.has_own_clients,
-            Holder::Proxy => true,
+            Holder::Db | Holder::Shared => self.has_own_clients,
+            Holder::Proxy | Holder::Prometheus => true,
             Holder::EtcdClient | Holder::Person | Holder::Unit => false,
         }
     }

@@ -32,6 +32,8 @@ pub struct UnitRecord {
     pub tried_peer_urls: BTreeMap<String, bool>,
     /// `client-url`.
     pub client_url: Option<String>,
+    /// `monitor-port`: where a related Prometheus scrapes it.
+    pub monitor_port: Option<u16>,
     /// `member-id`, lower-case hexadecimal.
     pub member: Option<MemberId>,
     /// `cluster-id`, lower-case hexadecimal.
@@ -176,6 +178,7 @@ impl UnitRecord {
                 .and_then(|all| serde_json::from_str(&all).ok())
                 .unwrap_or_default(),
             client_url: text("client-url"),
+            monitor_port: text("monitor-port").and_then(|port| port.parse().ok()),
             member: text("member-id").and_then(|id| id.parse().ok()),
             cluster: text("cluster-id").and_then(|id| id.parse().ok()),
             version: text("etcd-version").and_then(|version| version.parse().ok()),
@@ -239,6 +242,7 @@ impl UnitRecord {
             ("peer-move".to_owned(), self.peer_move.map(|state| state.to_string())),
             ("tried-peer-urls".to_owned(), tried.and_then(|all| serde_json::to_string(all).ok())),
             ("client-url".to_owned(), self.client_url.clone()),
+            ("monitor-port".to_owned(), self.monitor_port.map(|port| port.to_string())),
             ("member-id".to_owned(), self.member.map(|id| id.to_string())),
             ("cluster-id".to_owned(), self.cluster.map(|id| id.to_string())),
             ("etcd-version".to_owned(), self.version.as_ref().map(ToString::to_string)),
@@ -377,6 +381,7 @@ mod tests {
             address: Some("10.0.0.1".into()),
             peer_url: Some("https://10.0.0.1:2380".into()),
             client_url: Some("https://10.0.0.1:2379".into()),
+            monitor_port: Some(2383),
             member: "8e9e05c52164694d".parse().ok(),
             cluster: "cdf818194e3a8c32".parse().ok(),
             version: "3.5.16".parse().ok(),
@@ -414,7 +419,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 36);
+        assert_eq!(written.len(), 37);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

@@ -1,5 +1,5 @@
 //! Endpoint `prometheus`, interface `prometheus-manual`: one scrape job for all members that serve, with the
-//! credentials to connect.
+//! credentials to connect. The monitor service on each unit serves both etcd's metrics and the charm's.
 //!
 //! The other side writes the PEM data to files, puts their names into the `tls_config` that the job must
 //! contain, and appends a number to the job's name. Earlier revisions read requests from units' databags and
@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use etcd_charm_ports::etcd::host_of;
+use etcd_charm_ports::etcd::{host_of, url};
 use etcd_charm_ports::juju::UnitName;
 use serde_json::{Map, Value, json};
 
@@ -24,6 +24,9 @@ pub(super) const ENDPOINT: Description = Description {
     reads: &[Part::TheirUnits, Part::OwnApplication],
     credentials: Some(PairIn::Request),
 };
+
+/// Where the monitor service relays etcd's metrics. Every other path has the charm's metrics.
+pub const ETCD_METRICS_PATH: &str = "/metrics/etcd";
 
 /// Replaced by the other side.
 const PLACEHOLDER: &str = "to-be-replaced";
@@ -48,31 +51,54 @@ pub fn job(request: Map<String, Value>) -> Changes {
     Changes::from([(JOB.to_owned(), Some(Value::Object(request).to_string()))])
 }
 
-/// The request without its id. `charm_port`: where each unit serves the charm's own metrics. `units`: the name of
-/// the unit at each address, for alerts and panels.
+/// The monitor service of one unit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Monitor<'a> {
+    /// The unit, for alerts and panels.
+    pub unit: &'a UnitName,
+    /// The port for Prometheus, if the unit has published it.
+    pub port: Option<u16>,
+}
+
+/// The request without its id. `monitors` has the service at each address, and `usual_port` applies where that has no
+/// port.
 pub fn request(
     data: &ClientData,
     origin: Origin<'_>,
-    charm_port: u16,
-    units: &BTreeMap<&str, &UnitName>,
+    usual_port: u16,
+    monitors: &BTreeMap<&str, Monitor<'_>>,
 ) -> Map<String, Value> {
-    let address = |url: String| url.split_once("://").map_or(url.clone(), |(_, address)| address.to_owned());
-    let targets: Vec<String> = sorted(&data.endpoints).into_iter().map(address).collect();
-    let beside = |target: &String| Some(format!("{}:{charm_port}", target.rsplit_once(':')?.0));
-    let of_charm: Vec<String> = targets.iter().filter_map(beside).collect();
+    let address = |url: &str| url.split_once("://").map_or(url, |(_, address)| address).to_owned();
+    let target = |client_url: &str| {
+        let host = host_of(client_url);
+        let port = monitors.get(host).and_then(|monitor| monitor.port);
+        address(&url(host, port.unwrap_or(usual_port)))
+    };
     let labels = json!({ "juju_model_uuid": origin.model, "juju_application": origin.application });
+    // etcd's metrics are a target of their own, so that `up` shows whether etcd responds. Alerts and panels know that
+    // target by the address of the client port.
+    let of_etcd = |client_url: &String| {
+        let mut labels = labels.clone();
+        labels["instance"] = address(client_url).into();
+        labels["__metrics_path__"] = ETCD_METRICS_PATH.into();
+        json!({ "targets": [target(client_url)], "labels": labels })
+    };
+    let client_urls = sorted(&data.endpoints);
+    let mut groups = Vec::from_iter(client_urls.iter().map(of_etcd));
+    let of_charm = Vec::from_iter(client_urls.iter().map(|client_url| target(client_url)));
+    groups.push(json!({ "targets": of_charm, "labels": labels }));
     let naming = |url: &String| {
-        let regex = format!(r"\Q{}\E:\d+", address(url.clone()).rsplit_once(':')?.0);
-        let unit = units.get(host_of(url))?.to_string();
+        let regex = format!(r"\Q{}\E:\d+", address(url).rsplit_once(':')?.0);
+        let unit = monitors.get(host_of(url))?.unit.to_string();
         Some(
             json!({ "source_labels": ["__address__"], "regex": regex, "target_label": "juju_unit", "replacement": unit }),
         )
     };
     let job = json!({
-        "relabel_configs": Vec::from_iter(sorted(&data.endpoints).iter().filter_map(naming)),
+        "relabel_configs": Vec::from_iter(client_urls.iter().filter_map(naming)),
         "scheme": "https",
         "metrics_path": "/metrics",
-        "static_configs": [{ "targets": targets, "labels": labels }, { "targets": of_charm, "labels": labels }],
+        "static_configs": groups,
         "tls_config": { "ca_file": PLACEHOLDER, "cert_file": PLACEHOLDER, "key_file": PLACEHOLDER },
     });
     Map::from_iter([
@@ -105,7 +131,7 @@ mod tests {
             version: "3.5.16".parse().unwrap(),
         };
         let unit = "etcd/1".parse().unwrap();
-        let units = BTreeMap::from([("fd00::2", &unit)]);
+        let units = BTreeMap::from([("fd00::2", Monitor { unit: &unit, port: Some(2384) })]);
         let request = request(&data, Origin { model: "6a5d", application: "etcd" }, 2383, &units);
         let shared: Value =
             serde_json::from_str(job(request.clone())["job_etcd"].as_deref().unwrap()).unwrap();
@@ -113,11 +139,11 @@ mod tests {
         let handed = Pair { certificate: "CERT\n".into(), key: "KEY\n".into() };
         assert_eq!(pair(&request), Some(handed));
         let request = Value::Object(request);
-        assert_eq!(
-            request["job_data"]["static_configs"][0]["targets"],
-            json!(["10.0.0.1:2379", "[fd00::2]:2379"])
-        );
-        assert_eq!(request["job_data"]["static_configs"][1]["targets"][1], "[fd00::2]:2383");
+        let groups = &request["job_data"]["static_configs"];
+        assert_eq!(groups[1]["targets"], json!(["[fd00::2]:2384"]));
+        assert_eq!(groups[1]["labels"]["instance"], "[fd00::2]:2379");
+        assert_eq!(groups[1]["labels"]["__metrics_path__"], "/metrics/etcd");
+        assert_eq!(groups[2]["targets"], json!(["10.0.0.1:2383", "[fd00::2]:2384"]));
         let named = &request["job_data"]["relabel_configs"][0];
         assert_eq!([&named["regex"], &named["replacement"]], [r"\Q[fd00::2]\E:\d+", "etcd/1"]);
         assert_eq!(request["job_data"]["scheme"], "https");

@@ -6,6 +6,7 @@ use etcd_charm_ports::juju::RelationId;
 use etcd_charm_ports::tls::{COMMON_NAME_CHARACTERS, Certificate};
 
 use super::{Related, World};
+use crate::relations::Endpoint;
 
 impl Related {
     /// What its client certificate is for: `my-app-db-7`.
@@ -36,9 +37,11 @@ impl World {
         served.chain(unread).map(RelationId::tag).chain(known).chain(own.inherited).collect()
     }
 
-    /// Common names of everyone who gets a pair of their own, by the relation's tag.
+    /// Common names of everyone who gets a pair of their own from the server CA, by the relation's tag.
     pub fn client_names(&self) -> BTreeMap<String, String> {
-        let clients = self.related.iter().filter(|one| one.endpoint.takes_credentials());
+        let is_client =
+            |one: &&Related| one.endpoint.takes_credentials() && one.endpoint != Endpoint::Prometheus;
+        let clients = self.related.iter().filter(is_client);
         let (named, inherited) =
             (clients.map(|one| (one.relation.tag(), one.common_name())), self.inherited_relations());
         named.filter(|(tag, _)| !inherited.contains(tag)).collect()

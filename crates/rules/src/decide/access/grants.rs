@@ -139,6 +139,10 @@ fn update_relations(w: &World, access: &mut AccessList) {
         let is_confined = w.options.as_ref().is_ok_and(|it| it.access.prefixes_of(names).is_some());
         let name = match before {
             Some(before) if !is_confined || one.application.is_empty() => before.name.clone(),
+            // Prometheus has no user in etcd, so its name has no effect.
+            _ if holder == Holder::Prometheus => {
+                before.map_or_else(|| one.common_name(), |it| it.name.clone())
+            }
             // Invalid options do not say whether it may have the shared name, and with it all rights.
             None if inherited.contains(&tag) && w.options.is_err() => continue,
             _ if inherited.contains(&tag) && !is_confined => shared_name(w),

@@ -57,8 +57,16 @@ pub(super) fn published(w: &World, one: &Related) -> Option<Certificate> {
 /// 4. The relation has a pair of the server CA, or it has none and this unit has no certificate from a member CA yet:
 ///    the server CA's pair.
 ///
-/// Where the condition within a case fails, or no case applies, the relation keeps what it has.
+/// Where the condition within a case fails, or no case applies, the relation keeps what it has. So does Prometheus
+/// instead of getting the server CA's pair, which etcd may admit.
 fn source(w: &World, access: &AccessList, one: &Related) -> Source {
+    match source_for_client(w, access, one) {
+        Source::ServerCa if one.endpoint == Endpoint::Prometheus => Source::Unchanged,
+        source => source,
+    }
+}
+
+fn source_for_client(w: &World, access: &AccessList, one: &Related) -> Source {
     let port_trust = &w.host.tls.port_trust;
     if !port_trust.files_are_used() {
         return if access.is_in_use { Source::Unchanged } else { Source::ServerCa };

@@ -37,6 +37,9 @@ pub enum Rights {
     All,
     /// The charm confines the client, or is meant to; the text says how far that holds.
     Confined(String),
+    /// etcd rejects the client's certificate, which only the monitor service accepts.
+    #[display("metrics only")]
+    Metrics,
     /// An operator's roles decide.
     #[display("limited to the roles {}", joined(_0, " "))]
     Roles(BTreeSet<String>),
@@ -107,10 +110,13 @@ fn client(w: &World, users: &Reading<Users>, key: &str, grant: &Grant) -> Listed
     // The name of an earlier grant is only a label, so its certificate has to tell the user.
     let identifying = if successor(key).is_some() { grant.leaf() } else { handed.clone() };
     let user = identifying.and_then(|leaf| leaf.common_name).unwrap_or_else(|| grant.name.clone());
+    // Prometheus may still have the shared pair from an earlier release, until it can be handed its own.
+    let has_own_pair = handed.as_ref().is_none_or(|leaf| grant.serials.contains(&leaf.serial));
+    let is_rejected = grant.holder == Holder::Prometheus && has_own_pair;
     Listed {
         handle: grant.handle(key),
         holder: grant.holder,
-        rights: rights(users, &user, grant),
+        rights: if is_rejected { Rights::Metrics } else { rights(users, &user, grant) },
         user,
         certificate: handed.or_else(|| grant.leaf()),
     }
@@ -134,17 +140,12 @@ fn rights(users: &Reading<Users>, user: &str, grant: &Grant) -> Rights {
     match users.users.get(user) {
         Some(roles) if roles.contains(ROOT) => Rights::All,
         Some(roles) if !roles.is_empty() => Rights::Roles(roles.clone()),
-        // Prometheus reads only metrics, which need no user.
-        _ if grant.holder == Holder::Prometheus => Rights::Confined("no keys".to_owned()),
         roles => Rights::LockedOut { has_user: roles.is_some() },
     }
 }
 
 fn confinement(users: &Reading<Users>, user: &str, grant: &Grant, prefixes: &BTreeSet<String>) -> String {
-    let keys = match prefixes.is_empty() {
-        true => "no keys".to_owned(),
-        false => format!("only {}", Vec::from_iter(prefixes.iter().cloned()).join(" ")),
-    };
+    let keys = format!("only {}", joined(prefixes, " "));
     match users {
         _ if grant.holder == Holder::Proxy => {
             "not restricted (prefixes do not cover the peer port)".to_owned()

@@ -12,7 +12,7 @@ use etcd_charm_ports::tls::{self, Certificate};
 
 use super::{grants, handed, requests, trust};
 use crate::decide::{Next, rotation};
-use crate::relations::access::{AccessList, Authorities, Holder, successor};
+use crate::relations::access::{AccessList, Authorities, Holder, metrics_serial, successor};
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
 use crate::step::Step;
 use crate::world::{Credentials, Data, Identity, PortTrustChange, PortTrustRecord, World};
@@ -221,20 +221,24 @@ fn is_generation_acknowledged(w: &World, access: &AccessList) -> bool {
 ///
 /// A revoked certificate stays refused, even if the access list is lost; a withdrawn one of `etcd-client` is admitted
 /// again when a request is granted with it. etcd compares serial numbers without regard to the issuer, so those of this
-/// unit's certificates, and of the certificates issued for current grants, are never listed.
+/// unit's certificates, and of the certificates issued for current grants, are never listed. The exception is
+/// Prometheus: its certificates are only for the monitor service, including those that an earlier release has issued.
 fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
     let record = &w.host.tls.port_trust.record;
     let revoked = &access.revoked | &(&record.revoked - &(&record.withdrawn | &access.withdrawn));
     let mut all = revoked.clone();
     let is_requested = |serial: &&String| access.grants.values().any(|grant| grant.serials.contains(*serial));
     all.extend(access.withdrawn.iter().filter(|serial| !is_requested(serial)).cloned());
-    if all.is_empty() {
-        return all;
-    }
+    let scrapers = access.grants.values().filter(|grant| grant.holder == Holder::Prometheus);
+    all.extend(scrapers.flat_map(|grant| grant.serials.clone()));
+    all.insert(metrics_serial());
     let signed = w.host.tls.credentials.iter().flat_map(Credentials::leaves);
     let own =
         signed.filter_map(|pem| Some(Certificate::leaf(pem)?.serial)).chain([w.unit_serial(w.unit.number())]);
-    let issued = access.grants.iter().filter(|(_, grant)| grant.holder != Holder::EtcdClient);
+    let issued = access
+        .grants
+        .iter()
+        .filter(|(_, grant)| !matches!(grant.holder, Holder::EtcdClient | Holder::Prometheus));
     let in_use = issued.flat_map(|(key, grant)| match successor(key) {
         // The access list still has an earlier grant if the hook that ended it has failed.
         Some(_) => &grant.serials - &revoked,

@@ -5,9 +5,8 @@ mod ca_schedule;
 mod clients;
 mod clock;
 mod expiry;
+mod prometheus;
 mod requested_rotation;
-
-use std::collections::BTreeSet;
 
 use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::tls::Certificate;
@@ -17,7 +16,7 @@ use crate::decide::Next;
 use crate::decide::rig::access::{Cluster, server_ca, signed};
 use crate::decide::rig::check::enforce;
 use crate::decide::rig::worlds::consumer;
-use crate::relations::access::AccessList;
+use crate::relations::access::{AccessList, metrics_serial};
 use crate::state::installation::Installation;
 use crate::state::upgrade::PendingUpgrade;
 use crate::step::Step;
@@ -124,7 +123,10 @@ fn a_new_unit_starts_with_what_the_cluster_uses() {
     let own = Identity::Own(w.peers.access.authorities.clone().unwrap());
     assert_eq!((&change.record.trust, change.identity), (&used, Some(own)));
     w.host.tls.port_trust.record = change.record;
-    assert_eq!(port_trust::update_revocation_list(&w), Some(Next::Do(Step::WriteRevoked(BTreeSet::new()))));
+    assert_eq!(
+        port_trust::update_revocation_list(&w),
+        Some(Next::Do(Step::WriteRevoked([metrics_serial()].into())))
+    );
 }
 
 #[test]

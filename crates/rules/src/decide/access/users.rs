@@ -32,14 +32,10 @@ pub(crate) const SWITCH: &str = "etcd-charm/enabled";
 /// The prefix of the role that permits a confined user its keys. The user's name follows.
 const KEYS_OF: &str = "etcd-charm/keys-of-";
 
-/// The prefixes to which the options confine a grant; `None` if its user gets the role `root`. The set is empty for
-/// Prometheus, which reads no keys.
+/// The prefixes to which the options confine a grant; `None` if its user gets the role `root`, or it has no user.
 pub(crate) fn prefixes(access: &Access, grant: &Grant) -> Option<BTreeSet<String>> {
     match grant.holder {
         Holder::EtcdClient => Some(grant.prefix.iter().cloned().collect()),
-        Holder::Prometheus if grant.name.contains("prometheus-") => Some(BTreeSet::new()),
-        // A Prometheus whose relation was unreadable during the refresh from the Python charm has the shared name, and
-        // so shares its user with other clients.
         Holder::Prometheus | Holder::Shared | Holder::Unit => None,
         _ if grant.name == SHARED_NAME || grant.uses_password() => None,
         Holder::Db | Holder::Proxy | Holder::Person => access.prefixes_of(names(grant)).cloned(),
@@ -164,8 +160,8 @@ fn changes_per_user(access: &Access, access_list: &AccessList, users: &Users) ->
     let current =
         access_list.grants.iter().filter(|(key, _)| successor(key).is_none()).map(|(_, grant)| grant);
     let wanted: BTreeMap<&str, _> = current
-        .filter(|it| !it.uses_password())
-        .filter(|it| it.holder != Holder::Unit && it.name != ROOT && !is_operators(users, &it.name))
+        .filter(|it| !it.uses_password() && !matches!(it.holder, Holder::Unit | Holder::Prometheus))
+        .filter(|it| it.name != ROOT && !is_operators(users, &it.name))
         .map(|it| (it.name.as_str(), prefixes(access, it)))
         .collect();
     let of_roles =
@@ -259,7 +255,7 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
         });
         let before = w.peers.access.grants.get(key);
         let is_known = before.is_some_and(|before| before.certificate.is_some() && before.name == grant.name);
-        narrows |= is_less && is_known && grant.holder != Holder::Prometheus;
+        narrows |= is_less && is_known;
         grant.confined = now.map(|now| (cluster, now));
     }
     access_list.epoch += u64::from(narrows);
@@ -310,7 +306,7 @@ pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<Acces
     {
         return Some(AccessTrouble::NoRole { name: name.clone() });
     }
-    let mut confined = grants().filter(|grant| prefixes(access, grant).is_some_and(|all| !all.is_empty()));
+    let mut confined = grants().filter(|grant| prefixes(access, grant).is_some());
     let name = &confined.find(|grant| is_operators(users, &grant.name))?.name;
     Some(AccessTrouble::NotConfined { name: name.clone() })
 }

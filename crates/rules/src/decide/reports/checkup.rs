@@ -20,7 +20,6 @@ pub use self::exposure::client_certificates;
 use self::topic::Topic;
 use crate::world::comparison::Verdict;
 use crate::world::{Data, Reading, World};
-use etcd_charm_ports::etcd::Users;
 use strum::IntoEnumIterator as _;
 
 /// What the action finds out beyond the [`World`].
@@ -40,8 +39,6 @@ pub struct Measured {
     pub kubernetes: Reading<Kubernetes>,
     /// Whether all voters have the same data.
     pub data: Verdict,
-    /// etcd's users and roles.
-    pub users: Reading<Users>,
     /// The problem that the last hook has reported in the status, if any.
     pub last_status: Option<String>,
     /// The warnings about work that has failed in the last hook, which an action cannot observe.
@@ -200,7 +197,7 @@ fn own_finding(topic: Topic, w: &World, measured: &Measured) -> Option<Finding> 
         Topic::BackupsTaken => backups::taken(w),
         Topic::BackupsKeys => backups::keys(w, measured),
         Topic::Monitoring => exposure::monitoring(w),
-        Topic::ClientPort => exposure::client_port(w, &measured.users),
+        Topic::ClientPort => exposure::client_port(w),
         Topic::Compaction => database::compaction(w, measured),
         Topic::Etcd => cluster::version(w),
         Topic::BackupsDrilled => backups::drilled(w),

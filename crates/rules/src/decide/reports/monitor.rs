@@ -38,6 +38,14 @@ pub(super) fn ports(w: &World) -> Option<Ports> {
     Some(Ports { local: free.next()?, remote: free.next()? })
 }
 
+/// The port at which Prometheus scrapes this unit, while one is related or its relation cannot be read.
+pub(super) fn scraped_port(w: &World) -> Option<u16> {
+    if !is_related(w, Endpoint::Prometheus) && w.why_unread(Endpoint::Prometheus.name()).is_none() {
+        return None;
+    }
+    ports(w).map(|ports| ports.remote)
+}
+
 /// Starts, changes or removes the monitor service. While a relation or the options cannot be read, the service keeps
 /// its arguments.
 pub(crate) fn next(w: &World) -> Option<Next> {

@@ -5,7 +5,7 @@
 //! leader of the change, so the fast path asks who is leader on units that have made a request. Until then
 //! the same request exists twice, never two different ones.
 //!
-//! Prometheus has client credentials and counts as a client; its later charm finds the request in the
+//! Prometheus has credentials for the monitor service, so a change of CAs waits for it; its later charm finds the request in the
 //! application's databag. A rejection is not etcd's problem: the leader stays active and names it in its
 //! message while it lasts.
 
@@ -16,7 +16,7 @@ use super::monitor;
 use crate::reason::Warning;
 use crate::relations::certificates::Pair;
 use crate::relations::db::ClientData;
-use crate::relations::prometheus::Origin;
+use crate::relations::prometheus::{Monitor, Origin};
 use crate::relations::requests::{self, RequestId};
 use crate::relations::{Changes, Endpoint, grafana, prometheus};
 use crate::world::{Related, World};
@@ -34,13 +34,15 @@ pub(crate) fn for_prometheus(
     if !w.leads() {
         return (Some(requests::withdraw(&one.published)), None);
     }
-    let others =
-        w.peers.existing().map(|(unit, peer)| (peer.record.client_url.as_deref().map(host_of), unit));
-    let units = others.chain([(w.addresses.client.as_deref(), &w.unit)]);
-    let units = units.filter_map(|(host, unit)| Some((host?, unit))).collect();
+    let others = w.peers.existing().filter_map(|(unit, peer)| {
+        let host = host_of(peer.record.client_url.as_deref()?);
+        Some((host, Monitor { unit, port: peer.record.monitor_port }))
+    });
+    let own = w.addresses.client.as_deref().map(|host| (host, Monitor { unit: &w.unit, port: None }));
+    let monitors = others.chain(own).collect();
     let request = data
         .zip(monitor::ports(w))
-        .map(|(data, ports)| prometheus::request(data, origin(w), ports.remote, &units));
+        .map(|(data, ports)| prometheus::request(data, origin(w), ports.remote, &monitors));
     (
         request.clone().map(|request| requests::ask(&one.published, id(w, one), request)),
         request.map(prometheus::job),

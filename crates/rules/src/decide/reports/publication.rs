@@ -16,6 +16,7 @@ use etcd_charm_ports::juju::RelationId;
 pub use self::consumers::client_urls;
 pub(crate) use self::peers::owes_news;
 pub use self::peers::own_inquiry;
+use super::monitor;
 use crate::decide::certificates::{created_pairs, related_authority};
 use crate::decide::data::ownership;
 use crate::decide::server::{ports, service};
@@ -35,7 +36,7 @@ pub struct Publication {
     pub shared: Vec<(RelationId, Changes)>,
     /// Leader settings for units of the earlier charm (leader, Juju before 4).
     pub settings: Changes,
-    /// The client ports to open; others that were opened before are closed. Empty leaves them as they are.
+    /// The ports to open, for clients and for Prometheus; others that were opened before are closed. Empty leaves them as they are.
     pub ports: BTreeSet<u16>,
     /// Workload version: the lowest one that serves. Juju shows one for the whole application, the last that
     /// any unit has set.
@@ -99,9 +100,13 @@ fn certificate_request(w: &World) -> Option<(RelationId, Changes)> {
 
 /// During a port change clients use both the old and the new one.
 fn open_ports(w: &World) -> BTreeSet<u16> {
-    let told = client_url(w).and_then(|url| port_of(&url));
-    let listened = told.filter(|_| w.host.server.restart_due.is_none()).map(|_| ports::client_ports(&w.host));
-    told.into_iter().chain(listened.unwrap_or_default()).collect()
+    let Some(told) = client_url(w).and_then(|url| port_of(&url)) else { return BTreeSet::new() };
+    let mut all = BTreeSet::from([told]);
+    if w.host.server.restart_due.is_none() {
+        all.extend(ports::client_ports(&w.host));
+    }
+    all.extend(monitor::scraped_port(w));
+    all
 }
 
 /// Where clients reach this unit's server as it runs now. An option that it has not followed yet changes

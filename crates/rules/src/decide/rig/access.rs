@@ -9,7 +9,7 @@ mod cluster;
 pub(super) mod etcd;
 mod operator;
 mod oracle;
-pub(super) mod steps;
+pub(crate) mod steps;
 pub(super) mod theft;
 
 use std::sync::LazyLock;

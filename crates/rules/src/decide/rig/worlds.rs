@@ -361,6 +361,7 @@ pub fn peer_of(unit: &etcd_charm_ports::juju::UnitName) -> Peer {
     Peer {
         record: UnitRecord {
             client_url: Some(format!("https://{address}:2379")),
+            monitor_port: None,
             peer_url: Some(format!("https://{address}:2380")),
             member: Some(MemberId(u64::from(unit.number()) + 100)),
             cluster: Some(CLUSTER),

@@ -117,26 +117,13 @@ fn during_a_change_of_the_authority_clients_keep_a_trusted_certificate() {
 }
 
 #[test]
-fn prometheus_keeps_its_certificate_and_gets_the_new_bundle() {
-    let (old, new) = (authority(), authority());
-    let (mut w, _) = world(CertificateAuthority::Internal, &old);
+fn prometheus_gets_no_certificate_from_the_server_ca() {
+    let ca = authority();
+    let (mut w, _) = world(CertificateAuthority::Internal, &ca);
     w.related = vec![consumer("prometheus:7")];
-    let own = pair_of(&old, "client-prometheus-7");
-    let asked = |w: &World| {
-        let all = publication(w, "t").unit.into_iter().find(|(id, _)| id.to_string() == "prometheus:7");
-        all.map(|(_, changes)| changes).unwrap_or_default()
-    };
-    w.peers.authority.certificate = Some(old.certificate_pem.clone());
-    assert!(asked(&w).is_empty(), "no authority is ready for it");
-    w.peers.authority.consumers.insert("prometheus-7".to_owned(), own.clone());
-    w.related[0].published = asked(&w).into_iter().filter_map(|(key, text)| Some((key, text?))).collect();
-    w.peers.authority.consumers.insert("prometheus-7".to_owned(), pair_of(&new, "client-prometheus-7"));
-    w.peers.authority.certificate = Some(new.certificate_pem.clone());
-    assert_eq!(given(&w), Some(own));
-    assert!(asked(&w).is_empty());
-    w.host.tls.credentials.as_mut().unwrap().ca.push_str(&new.certificate_pem);
-    let again = asked(&w).into_values().next().unwrap().unwrap();
-    assert!(again.contains("ca_cert") && again.matches("BEGIN CERTIFICATE").count() >= 3, "{again}");
+    assert_eq!(w.client_names(), [].into());
+    w.peers.authority.consumers.insert("prometheus-7".to_owned(), pair_of(&ca, "client-prometheus-7"));
+    assert!(publication(&w, "t").unit.iter().all(|(id, _)| id.to_string() != "prometheus:7"));
 }
 
 /// An authority of the older protocol answers whoever has asked.

@@ -1,18 +1,14 @@
 //! The checks of who gets in, and of who watches.
 
-use etcd_charm_ports::etcd::Users;
-
 use super::Finding;
-use crate::decide::access::listing::Rights;
 use crate::decide::access::{expiry, listing};
 use crate::decide::certificates;
 use crate::decide::reports::diagnosis::with_remedy;
 use crate::relations::Endpoint;
-use crate::relations::access::Holder;
 use crate::remedy::joined;
-use crate::world::{Reading, World};
+use crate::world::World;
 
-pub(super) fn client_port(w: &World, users: &Reading<Users>) -> Option<Finding> {
+pub(super) fn client_port(w: &World) -> Option<Finding> {
     let options = w.options.as_ref().ok();
     let plain = Finding::new("any user on a unit's machine can connect without TLS");
     let mut urls = w.host.valid_config().into_iter().flat_map(|file| &file.listen_client_urls);
@@ -24,7 +20,7 @@ pub(super) fn client_port(w: &World, users: &Reading<Users>) -> Option<Finding> 
         return Some(plain.see_status(w));
     }
     if !listing::admits_others(w) {
-        return unrestricted_prometheus(w, users).or_else(|| Finding::until_restarted(w));
+        return Finding::until_restarted(w);
     }
     let problem = "anyone with a certificate from the server CA can connect";
     Some(match w.peers.access.has_own_clients {
@@ -33,19 +29,6 @@ pub(super) fn client_port(w: &World, users: &Reading<Users>) -> Option<Finding> 
         }
         false => Finding::new(problem).config(w, "client_authority=own"),
     })
-}
-
-/// Prometheus needs its client certificate only for metrics, but only etcd's users can restrict it to those.
-fn unrestricted_prometheus(w: &World, users: &Reading<Users>) -> Option<Finding> {
-    let scraper = listing::clients(w, users).into_iter().find(|client| {
-        client.holder == Holder::Prometheus && matches!(client.rights, Rights::All | Rights::Unknown)
-    })?;
-    let verb = if scraper.rights == Rights::All { "can" } else { "may be able to" };
-    let finding = Finding::new(format!("Prometheus ({}) {verb} read and write all keys", scraper.handle));
-    if w.options.as_ref().is_ok_and(|options| options.access.by_role) {
-        return Some(finding.see_status(w));
-    }
-    Some(finding.config(w, "client_access=by_role"))
 }
 
 /// The status shows only the most serious problem, which may hide a certificate that is about to expire.

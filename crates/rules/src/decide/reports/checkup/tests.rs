@@ -10,7 +10,6 @@ use crate::decide::rig::worlds::{
     consumer, converge_files, free, member, ready, set_lifetime, settled, three,
 };
 use crate::options::{Calendar, Options};
-use crate::relations::access::{Grant, Holder};
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::state::healed::Healed;
 use crate::step::Step;
@@ -42,7 +41,6 @@ impl Scene {
             missing_keys: Reading::Known(Vec::new()),
             kubernetes: Reading::Known(Kubernetes::Compacting),
             data: Verdict::Same,
-            users: Reading::Known(Users::default()),
             last_status: None,
             failed_work: Vec::new(),
         };
@@ -189,23 +187,6 @@ fn a_problem_without_a_check_of_its_own_is_not_ok() {
     assert!(
         scene.told("other-problems").starts_with("the last hook reported: Cannot write the configuration; ")
     );
-}
-
-#[test]
-fn prometheus_is_named_until_etcd_restricts_it() {
-    let mut scene = Scene::ready_for_production();
-    let grant = Grant::new(Holder::Prometheus, "scraper-prometheus-5", "scraper");
-    scene.w.peers.access.grants.insert("prometheus-5".into(), grant);
-    let finding = scene.told("client-port");
-    assert!(
-        finding.starts_with("Prometheus (scraper-prometheus-5) can read and write all keys"),
-        "{finding}"
-    );
-    assert!(finding.ends_with("juju config etcd client_access=by_role"), "{finding}");
-    scene.measured.users = unknown();
-    assert!(scene.told("client-port").contains("may be able to"));
-    scene.measured.users = Reading::Known(Users { is_on: true, ..Users::default() });
-    assert_eq!(scene.told("client-port"), "ok");
 }
 
 #[test]

@@ -1,19 +1,38 @@
 //! Which unit makes which requests to the monitoring charms, in given worlds.
 
+use std::sync::LazyLock;
+
 use etcd_charm_ports::juju::Databag;
 use serde_json::Value;
 
 use super::*;
-use crate::decide;
 use crate::decide::reports::publication::publication;
-use crate::decide::rig::worlds::{consumer, done, settled, three};
+use crate::decide::reports::warnings;
+use crate::decide::rig::access::Cluster;
+use crate::decide::rig::access::steps::{record_access, write};
+use crate::decide::rig::worlds::{consumer, three};
 use crate::world::{Leadership, Membership, Unread};
 
+/// Three units, on which the access list has pairs for two relations on `prometheus`.
+static CLUSTER: LazyLock<Cluster> = LazyLock::new(|| {
+    let mut cluster = Cluster::inherited(3);
+    cluster.configure("client_authority", "relation");
+    cluster.settle();
+    let mut leader = cluster.world(0).clone();
+    leader.related = relations();
+    write(&mut cluster.application, record_access(&mut leader));
+    cluster
+});
+
+fn relations() -> Vec<Related> {
+    vec![consumer("grafana:4"), consumer("prometheus:9"), consumer("prometheus:7")]
+}
+
 /// Unit `own` of three, with Prometheus and Grafana.
-fn watched(own: u32, leadership: Leadership) -> World {
-    let mut w = settled(own, &three());
+fn watched(own: usize, leadership: Leadership) -> World {
+    let mut w = CLUSTER.clone().world(own).clone();
     w.leadership = leadership;
-    w.related = vec![consumer("grafana:4"), consumer("prometheus:9"), consumer("prometheus:7")];
+    w.related = relations();
     w
 }
 
@@ -52,7 +71,7 @@ fn every_leader_makes_the_same_request() {
     }
     let (key, job) = request(&watched(0, Leadership::Leader), "prometheus:7");
     assert_eq!(key, format!("request_{}", job["request_id"].as_str().unwrap()));
-    assert_eq!(job["job_data"]["static_configs"][0]["targets"].as_array().unwrap().len(), 3);
+    assert_eq!(job["job_data"]["static_configs"][3]["targets"].as_array().unwrap().len(), 3);
     let (other, _) = request(&watched(0, Leadership::Leader), "prometheus:9");
     assert_ne!(key, other, "two relations, two requests");
 }
@@ -117,11 +136,10 @@ fn the_leader_reports_a_rejected_request() {
     let response = format!("response_{}", id(&w, &w.related[1]));
     let refusal = r#"{"success": false, "reason": "no\nroom"}"#.to_owned();
     w.related[1].said = vec![Databag::from([(response, refusal)])];
-    w.attempts.done.insert(crate::step::StepKind::StartMonitor);
-    let message = done(decide::next(&w)).message;
-    assert_eq!(message, "Healthy with 3 known peers (client rejected the prometheus request: no room)");
+    let shown = |w: &World| Vec::from_iter(warnings::all(w).iter().map(Warning::to_string));
+    assert_eq!(shown(&w), ["client rejected the prometheus request: no room"]);
     w.leadership = Leadership::Follower;
-    assert_eq!(done(decide::next(&w)).message, "Healthy with 3 known peers");
+    assert_eq!(shown(&w), [""; 0]);
 }
 
 #[test]
@@ -136,4 +154,16 @@ fn the_dashboard_stays_while_prometheus_is_unreadable() {
     let unread = |one: Related| Unread { relation: one.relation, why: "permission denied".to_owned() };
     w.unread = watchers.map(unread).collect();
     assert_eq!(told(&w, "grafana:4"), Changes::new());
+}
+
+#[test]
+fn each_unit_is_scraped_at_its_own_port_which_is_open_meanwhile() {
+    let mut w = watched(0, Leadership::Leader);
+    w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.monitor_port = Some(2384);
+    let (_, job) = request(&w, "prometheus:7");
+    let targets = serde_json::json!(["10.0.0.1:2383", "10.0.0.2:2384", "10.0.0.3:2383"]);
+    assert_eq!(job["job_data"]["static_configs"][3]["targets"], targets);
+    assert_eq!(publication(&w, "t").ports, [2379, 2383].into());
+    w.related.truncate(1);
+    assert_eq!(publication(&w, "t").ports, [2379].into());
 }

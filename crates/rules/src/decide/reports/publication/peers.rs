@@ -11,7 +11,7 @@ use crate::decide::certificates::{ca_rotation, server_ca_progress};
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring, revision};
 use crate::decide::members::{healing, leaving};
-use crate::decide::reports::application_status;
+use crate::decide::reports::{application_status, monitor};
 use crate::decide::server::{defragmentation, fallback, new_peer_address, new_peer_port, no_space, ports};
 use crate::decide::versions::{release, upgrade_window, v2_cleanup};
 use crate::relations::authority::REQUEST;
@@ -132,6 +132,7 @@ fn own_record(w: &World) -> UnitRecord {
         next_peer_url: new_peer_port::offered(w),
         tried_peer_urls,
         client_url: client_url(w),
+        monitor_port: monitor::scraped_port(w),
         member: Some(status.member),
         cluster: Some(status.cluster),
         version: Some(status.version.clone()),

@@ -67,7 +67,7 @@ pub(crate) fn record_access(w: &mut World) -> Changes {
     for step in last_steps::all(w, &access) {
         match step {
             LastStep::Sign { grant, name, ca } => {
-                let pair = issuing::client(&ca, &name, None).unwrap();
+                let pair = issuing::for_holder(access.grants[&grant].holder, &ca, &name).unwrap();
                 access.grants.get_mut(&grant).unwrap().renew(pair.certificate, Some(pair.key));
             }
             LastStep::Answer { grant, contents, .. } => {
