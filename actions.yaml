@@ -373,7 +373,8 @@ list-clients:
 revoke-client:
   description: |
     Revoke a client's credentials. Run this action on the leader. New connections are rejected immediately, and the
-    members restart one at a time to close existing connections.
+    members restart one at a time to close existing connections. A member that cannot restart yet resets the connections
+    of all clients on other machines instead.
 
     If you revoke the shared client certificate or the certificate of a related application, the charm replaces it with
     a new one. Revoking either requires `client_authority=own`. For a consumer on the `etcd-client` endpoint, remove its

@@ -109,6 +109,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::MakeGeneration(server_ca) => Ok(access::make_authorities(server_ca, world)?),
         Step::WritePortTrust(change) => Ok(access::write_port_trust(change, world)?),
         Step::WriteRevoked(serials) => Ok(access::write_revoked(serials)?),
+        Step::ResetConnections { epoch } => Ok(access::reset_connections(*epoch, world).await?),
         Step::ChangeUsers(changes) => access::change_users(changes, world).await,
         Step::TrustAuthority(ca) => Ok(files::trust_authority(ca).await?),
         Step::DistrustAuthority => Ok(files::distrust_authority().await?),

@@ -1,4 +1,4 @@
-//! Writes the files for etcd's two ports, and changes etcd's users and roles.
+//! Writes the files for etcd's two ports, resets the clients' connections, and changes etcd's users and roles.
 
 #[cfg(feature = "against-etcd")]
 #[cfg(test)]
@@ -7,6 +7,7 @@ mod against_etcd;
 use std::collections::BTreeSet;
 
 use anyhow::Result;
+use etcd_charm_backups::client_connections::ClientConnections;
 use etcd_charm_ports::etcd::UserChange;
 use etcd_charm_ports::host::record;
 use etcd_charm_ports::paths::COMMON;
@@ -57,6 +58,15 @@ pub(super) fn write_revoked(serials: &BTreeSet<String>) -> Result<()> {
         record::write_file(path, &list, 0o644)?;
     }
     Ok(())
+}
+
+/// The record comes last, so a killed hook repeats the reset. A failed reset is recorded too: another attempt would fail
+/// in the same way, and could disconnect the remaining clients in every hook.
+pub(super) async fn reset_connections(epoch: u64, world: &World) -> Result<()> {
+    let outcome = async { ClientConnections::find().await?.reset().await }.await;
+    let record = PortTrustRecord { reset_epoch: epoch, ..world.host.tls.port_trust.record.clone() };
+    StateFile::PortTrust.write_record(&record)?;
+    outcome
 }
 
 pub(super) async fn change_users(groups: &[Vec<UserChange>], world: &World) -> Result<(), StepError> {

@@ -4,7 +4,8 @@
 //! connections, and the established ones are closed. The filter expires if this process is killed.
 
 use anyhow::{Context as _, Result};
-use etcd_charm_ports::etcd::{port_of, tls_listener};
+use etcd_charm_backups::client_connections::ClientConnections;
+use etcd_charm_ports::etcd::tls_listener;
 use etcd_charm_ports::host::PortFilter;
 use etcd_charm_rules::world::World;
 
@@ -44,11 +45,10 @@ pub(super) async fn without_clients<T>(world: &World, work: impl Future<Output =
 }
 
 async fn close_client_port(world: &World) -> Result<PortFilter> {
-    let urls = &world.host.valid_config().context("cannot read etcd's configuration")?.advertise_client_urls;
-    let port = urls.iter().find_map(|url| port_of(url)).context("etcd's configuration has no client port")?;
+    let listeners = ClientConnections::find().await?.listeners;
     // The charm itself cannot use loopback if the server's certificate lacks that address.
     let endpoint = tls_listener(own(world).await?.endpoint()).context("cannot find the server's address")?;
-    let filter = PortFilter { port, exempt_address: endpoint.ip() };
+    let filter = PortFilter { listeners, exempt_address: endpoint.ip() };
     filter.apply().await?;
     Ok(filter)
 }

@@ -2,6 +2,7 @@
 
 mod prometheus;
 mod requests;
+mod revocation;
 mod secrets;
 mod table;
 

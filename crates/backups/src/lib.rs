@@ -51,6 +51,7 @@ pub mod backup;
 pub mod built_in;
 pub mod catalog;
 pub mod cli;
+pub mod client_connections;
 pub mod comparison;
 pub mod coordinator;
 pub mod format;

@@ -5,17 +5,13 @@
 //! keeps its connection, because its watch must deliver the last writes.
 
 use std::convert::Infallible;
-use std::net::IpAddr;
-use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
-use etcd_charm_ports::etcd::{is_here, port_of};
+use anyhow::Result;
 use etcd_charm_ports::host::{self, Active, Service};
-use etcd_charm_ports::paths::COMMON;
 use tokio::time::sleep;
 
-use crate::member;
+use crate::client_connections::ClientConnections;
 
 /// The time that requests in flight get to finish.
 const GRACE_PERIOD: Duration = Duration::from_secs(1);
@@ -38,8 +34,8 @@ pub async fn restart() -> Result<()> {
 
 async fn shut_down(command: impl AsyncFnOnce(&Service) -> Result<()>) -> Result<()> {
     let service = host::etcd_service();
-    let client_port = match ClientPort::find() {
-        Ok(client_port) => client_port,
+    let connections = match ClientConnections::find().await {
+        Ok(connections) => connections,
         Err(error) => {
             tracing::debug!(error = %format!("{error:#}"), "cannot find the client port to reset");
             return command(&service).await;
@@ -49,33 +45,12 @@ async fn shut_down(command: impl AsyncFnOnce(&Service) -> Result<()>) -> Result<
     tokio::select! {
         biased;
         outcome = command(&service) => outcome,
-        never = reset_while_stopping(&service, &client_port) => match never {},
-    }
-}
-
-/// The port whose connections are reset.
-struct ClientPort {
-    number: u16,
-    /// The addresses that the backup service may use. Its connection can be older than the present configuration.
-    own_addresses: Vec<IpAddr>,
-}
-
-impl ClientPort {
-    fn find() -> Result<ClientPort> {
-        let common = Path::new(COMMON);
-        let number = member::endpoints(common)?
-            .iter()
-            .find_map(|url| port_of(url))
-            .context("etcd has no client URL")?;
-        let mut own_addresses = member::certified_addresses(common);
-        // The certificate may also cover a load balancer, through which all clients connect.
-        own_addresses.retain(|address| is_here(*address));
-        Ok(ClientPort { number, own_addresses })
+        never = reset_while_stopping(&service, &connections) => match never {},
     }
 }
 
 /// The reset is repeated because etcd closes its listeners one after another, so a client may connect again.
-async fn reset_while_stopping(service: &Service, client_port: &ClientPort) -> Infallible {
+async fn reset_while_stopping(service: &Service, connections: &ClientConnections) -> Infallible {
     // systemd may do other work before it signals the server, such as reloading its units.
     sleep(POLL_INTERVAL).await;
     while !is_stopping(service).await {
@@ -84,7 +59,7 @@ async fn reset_while_stopping(service: &Service, client_port: &ClientPort) -> In
     loop {
         sleep(GRACE_PERIOD).await;
         if is_stopping(service).await
-            && let Err(error) = host::reset_connections(client_port.number, &client_port.own_addresses).await
+            && let Err(error) = connections.reset().await
         {
             tracing::debug!(error = %format!("{error:#}"), "cannot reset the connections to the client port");
         }

@@ -33,7 +33,7 @@ mod wording;
 use etcd_charm_ports::paths::STORAGE;
 pub use outcome::{Next, Waiting};
 
-use self::access::{grants, port_trust, users};
+use self::access::{grants, port_trust, revocation, users};
 use self::certificates::{ca_rotation, client_certificates};
 use self::data::{deleted, inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
@@ -104,6 +104,7 @@ pub fn next(w: &World) -> Next {
         .or_else(|| paused::postpone(w, &next))
         .or_else(|| divergence::postpone(w, &next))
         .unwrap_or(next);
+    let next = revocation::reset_connections(w, &next).unwrap_or(next);
     #[cfg(any(test, feature = "testing"))]
     rig::check::enforce(w, &next);
     next

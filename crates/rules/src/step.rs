@@ -118,6 +118,12 @@ pub enum Step {
     /// Write the revocation list again, with these serial numbers.
     #[display("Repairing the revocation list")]
     WriteRevoked(BTreeSet<String>),
+    /// Reset the connections of clients on other machines, and record that, whether or not it works.
+    #[display("Resetting the clients' connections, because the restart after a revocation is postponed")]
+    ResetConnections {
+        /// The epoch of that revocation.
+        epoch: u64,
+    },
     /// Change etcd's users and roles, in this order. If etcd refuses a change, only the rest of its group is left out.
     #[display("Changing etcd's users and roles: {_0:?}")]
     ChangeUsers(Vec<Vec<UserChange>>),

@@ -222,7 +222,8 @@ const KEY: &[Call] = &[Call {
 
 const NAMES: &[Call] = &[Call { words: &["getent", "ahosts", "localhost"], reads: Reads::Code, effect: "" }];
 
-const CLIENTS: &str = "sport = :2379 and not dst 127.0.0.0/8 and not dst [::1] and not dst 127.0.0.1";
+const CLIENTS: &str =
+    "( src 127.0.0.1:2379 or sport = :3379 ) and not dst 127.0.0.0/8 and not dst [::1] and not dst 127.0.0.1";
 
 const PORT_FILTER: &[Call] = &[
     Call { words: &["nft", "--file", "-"], reads: Reads::Refusal, effect: "nft list tables" },

@@ -23,10 +23,15 @@ pub fn deleted_open_files(pid: u32) -> Result<BTreeSet<PathBuf>> {
     of_family(pid, |_, path| Some(path.to_str()?.strip_suffix(" (deleted)")?.into()))
 }
 
-/// What to list for a file descriptor's link and its target, if anything.
-type Pick = fn(&Path, PathBuf) -> Option<PathBuf>;
+/// The inode numbers of the sockets that they have open.
+pub(super) fn socket_inodes(pid: u32) -> Result<BTreeSet<u64>> {
+    of_family(pid, |_, path| path.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok())
+}
 
-fn of_family(pid: u32, pick: Pick) -> Result<BTreeSet<PathBuf>> {
+/// What to list for a file descriptor's link and its target, if anything.
+type Pick<T> = fn(&Path, PathBuf) -> Option<T>;
+
+fn of_family<T: Ord>(pid: u32, pick: Pick<T>) -> Result<BTreeSet<T>> {
     let mut found = open_in(pid, pick)?;
     let mut generation = children(pid);
     for _ in 0..GENERATIONS {
@@ -37,7 +42,7 @@ fn of_family(pid: u32, pick: Pick) -> Result<BTreeSet<PathBuf>> {
     Ok(found)
 }
 
-fn open_in(pid: u32, pick: Pick) -> Result<BTreeSet<PathBuf>> {
+fn open_in<T: Ord>(pid: u32, pick: Pick<T>) -> Result<BTreeSet<T>> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(format!("/proc/{pid}/fd"))? {
         let link = entry?.path();

@@ -1,9 +1,10 @@
-//! Temporarily closes one of this machine's TCP ports, with an nftables table of its own.
+//! Temporarily closes a server's TCP listeners, with an nftables table of its own.
 //!
 //! Invariant: the kernel ends the filter unless it is renewed, so a killed process cannot leave a port closed. The table
 //! cannot admit anything that the machine's firewall denies, because a packet has to pass every table.
 
-use std::net::IpAddr;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,12 +18,14 @@ const LIFETIME_S: u64 = 20;
 /// A handshake that began before the filter may still complete.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(1);
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(4);
+/// The arguments with which `ss` lists established connections.
+const ESTABLISHED: [&str; 5] = ["--no-header", "--tcp", "--numeric", "state", "established"];
 
 /// The connections to refuse. Those to a loopback address are not affected.
 #[derive(Debug)]
 pub struct PortFilter {
-    /// The port to close.
-    pub port: u16,
+    /// The listeners to close. An unspecified address stands for every address.
+    pub listeners: BTreeSet<SocketAddr>,
     /// Another address at which this machine's own programs can still connect.
     pub exempt_address: IpAddr,
 }
@@ -40,7 +43,14 @@ impl PortFilter {
 
     /// Resets the established connections, so that their clients notice at once.
     pub async fn close_connections(&self) -> anyhow::Result<()> {
-        insist(HANDSHAKE_TIME, async || reset_connections(self.port, &[self.exempt_address]).await).await
+        let exempt = [self.exempt_address];
+        let close_all = async || {
+            reset_connections(&self.listeners, &exempt).await?;
+            let remaining = established(&selection(&self.listeners, &exempt)).await?;
+            ensure!(remaining.is_empty(), "clients can still connect");
+            Ok(())
+        };
+        insist(HANDSHAKE_TIME, close_all).await
     }
 
     /// Renews the filter until `work` is done, and then removes it.
@@ -66,43 +76,96 @@ impl PortFilter {
     }
 
     fn table(&self) -> String {
-        let port = self.port;
-        let address = self.exempt_address;
-        let family = if address.is_ipv4() { "ip" } else { "ip6" };
+        let ports = BTreeSet::from_iter(self.listeners.iter().map(SocketAddr::port));
+        let elements =
+            Vec::from_iter(ports.iter().map(|port| format!("{port} timeout {LIFETIME_S}s"))).join(", ");
+        let refusals = Vec::from_iter(self.listeners.iter().map(refusal)).join("\n");
+        let exempt = destination(self.exempt_address);
         format!(
             "table {TABLE} {{
-                set closed_ports {{ type inet_service; flags timeout; elements = {{ {port} timeout {LIFETIME_S}s }}; }}
+                set closed_ports {{ type inet_service; flags timeout; elements = {{ {elements} }}; }}
                 chain input {{
                     type filter hook input priority 0; policy accept;
                     ip daddr 127.0.0.0/8 return
                     ip6 daddr ::1 return
-                    iif lo {family} daddr {address} return
-                    tcp dport @closed_ports tcp flags & (syn | ack) == syn reject with tcp reset
+                    iif lo {exempt} return
+                    {refusals}
                 }}
             }}"
         )
     }
 }
 
-/// Resets the connections to this port that are established now, except those from loopback and the exempt addresses.
-pub async fn reset_connections(port: u16, exempt: &[IpAddr]) -> anyhow::Result<()> {
-    let mut selection = format!("sport = :{port} and not dst 127.0.0.0/8 and not dst [::1]");
+/// The nftables rule that refuses new connections to this listener, until its port expires from the set.
+fn refusal(listener: &SocketAddr) -> String {
+    let address = if listener.ip().is_unspecified() { String::new() } else { destination(listener.ip()) };
+    let port = listener.port();
+    format!(
+        "{address} tcp dport {port} tcp dport @closed_ports tcp flags & (syn | ack) == syn reject with tcp reset"
+    )
+}
+
+fn destination(address: IpAddr) -> String {
+    let family = if address.is_ipv4() { "ip" } else { "ip6" };
+    format!("{family} daddr {address}")
+}
+
+/// The filter for `ss` that selects the connections to these listeners, except those from loopback and the exempt
+/// addresses.
+fn selection(listeners: &BTreeSet<SocketAddr>, exempt: &[IpAddr]) -> String {
+    let accepted_by = |listener: &SocketAddr| {
+        if listener.ip().is_unspecified() {
+            format!("sport = :{}", listener.port())
+        } else {
+            format!("src {listener}")
+        }
+    };
+    let accepted = Vec::from_iter(listeners.iter().map(accepted_by)).join(" or ");
+    let mut selection = format!("( {accepted} ) and not dst 127.0.0.0/8 and not dst [::1]");
     for address in exempt {
         selection += &match address {
             IpAddr::V4(address) => format!(" and not dst {address}"),
             IpAddr::V6(address) => format!(" and not dst [{address}]"),
         };
     }
-    let arguments = ["--no-header", "--tcp", "--numeric", "state", "established", &selection];
-    Run::new("ss").arg("--kill").args(arguments).output().await?;
-    // ss also succeeds if the kernel cannot close sockets.
-    let remaining = Run::new("ss").args(arguments).output().await?;
-    ensure!(remaining.text().trim().is_empty(), "ss --kill has no effect on this kernel");
+    selection
+}
+
+/// Resets the connections to these listeners that are established now, except those from loopback and the exempt
+/// addresses.
+pub async fn reset_connections(listeners: &BTreeSet<SocketAddr>, exempt: &[IpAddr]) -> anyhow::Result<()> {
+    let selection = selection(listeners, exempt);
+    let before = established(&selection).await?;
+    Run::new("ss").arg("--kill").args(ESTABLISHED).arg(&selection).output().await?;
+    // ss also succeeds if the kernel cannot close sockets. Clients may have connected again, but from other ports.
+    ensure!(established(&selection).await?.is_disjoint(&before), "ss --kill has no effect on this kernel");
     Ok(())
+}
+
+/// The two endpoints of each selected connection. `ss` prints them after the sizes of the queues.
+async fn established(selection: &str) -> Result<BTreeSet<String>, ProcessError> {
+    let listing = Run::new("ss").args(ESTABLISHED).arg(selection).output().await?;
+    let endpoints = |line: &str| Vec::from_iter(line.split_whitespace().skip(2)).join(" ");
+    Ok(listing.text().lines().map(endpoints).collect())
 }
 
 /// Deleting a table that does not exist is an error, so the transaction adds it first.
 async fn replace_table(definition: &str) -> Result<(), ProcessError> {
     let script = format!("add table {TABLE}\ndelete table {TABLE}\n{definition}\n");
     Run::new("nft").args(["--file", "-"]).stdin(script).output().await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_wildcard_listener_selects_every_address() {
+        let listeners = ["[::]:3379", "10.0.0.1:2379"].map(|text| text.parse().unwrap()).into();
+        let selected = selection(&listeners, &[]);
+        assert!(selected.starts_with("( src 10.0.0.1:2379 or sport = :3379 ) and not "), "{selected}");
+        let table = PortFilter { listeners, exempt_address: [127, 0, 0, 1].into() }.table();
+        assert!(table.contains(" ip daddr 10.0.0.1 tcp dport 2379 "), "{table}");
+        assert!(table.contains("\n tcp dport 3379 "), "{table}");
+    }
 }

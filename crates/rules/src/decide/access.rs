@@ -12,6 +12,7 @@ pub(crate) mod port_trust;
 pub(crate) mod progress;
 pub mod requested_rotation;
 pub(crate) mod requests;
+pub(crate) mod revocation;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trust;

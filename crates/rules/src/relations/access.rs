@@ -80,6 +80,8 @@ pub struct AccessList {
     pub withdrawn: BTreeSet<String>,
     /// Grows whenever open connections have to end; each member then restarts.
     pub epoch: u64,
+    /// The epoch of the last revocation of a client. A member that cannot restart for it resets its connections.
+    pub revocation_epoch: u64,
     /// For each relation on `etcd-client`, when its grants have changed in the last hour (Unix time, in
     /// seconds).
     pub changed_s: BTreeMap<String, Vec<u64>>,
@@ -266,6 +268,15 @@ impl AccessList {
         self.epoch += u64::from(is_client && !grant.serials.is_empty());
         let ended = if grant.holder == Holder::EtcdClient { &mut self.withdrawn } else { &mut self.revoked };
         ended.extend(grant.serials);
+    }
+
+    /// Ends a grant whose holder must lose its access, unlike one that has only been given another certificate.
+    pub fn revoke(&mut self, key: &str) {
+        let before = self.epoch;
+        self.end(key);
+        if self.epoch > before {
+            self.revocation_epoch = self.epoch;
+        }
     }
 
     /// Whether the leader signs pairs for this kind of holder with the member CA or the client CA, at the end of its

@@ -40,6 +40,10 @@ pub struct PortTrustRecord {
     pub withdrawn: BTreeSet<String>,
     /// The last epoch of the access list for which a restart was marked.
     pub epoch: u64,
+    /// The epoch of the last revocation after which the server has started.
+    pub restarted_epoch: u64,
+    /// The epoch of the last revocation for which the clients' connections were reset.
+    pub reset_epoch: u64,
     /// The server CA's shared client pair, which is no longer in `client.crt` and `client.key`.
     pub shared: Option<Pair>,
     /// A generation that was created on this unit, and that Juju has not stored yet.

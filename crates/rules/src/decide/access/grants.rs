@@ -166,7 +166,7 @@ fn update_relations(w: &World, access: &mut AccessList) {
     let ended = access.grants.iter().filter(|(tag, grant)| is_of_relation(grant) && !present.contains(*tag));
     let ended: Vec<String> =
         ended.filter(|_| handed::knows_its_relations(w)).map(|(tag, _)| tag.clone()).collect();
-    ended.iter().for_each(|tag| access.end(tag));
+    ended.iter().for_each(|tag| access.revoke(tag));
 }
 
 /// Ends each earlier grant `ca_change_delay` after its holder could first use the new grant on every member, and

@@ -136,6 +136,8 @@ pub fn revoke(w: &World, name: &str) -> Result<AccessList, String> {
         return Err(NOT_YET.to_owned());
     }
     let mut access = w.peers.access.clone();
-    access.end(key);
+    // Juju may have discarded a hook in which this unit has already acted on a later epoch.
+    access.epoch = access.epoch.max(w.host.tls.port_trust.record.epoch);
+    access.revoke(key);
     Ok(access)
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use etcd_charm_ports::etcd::Permission;
 use etcd_charm_ports::tls::{self, Certificate};
 
-use super::{grants, handed, requests, trust};
+use super::{grants, handed, requests, revocation, trust};
 use crate::decide::{Next, rotation};
 use crate::relations::access::{AccessList, Authorities, Holder, metrics_serial, successor};
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
@@ -78,6 +78,8 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         revoked: revoked_serials(w, &access),
         withdrawn: &access.withdrawn - &access.revoked,
         epoch: if is_fresh(w) { access.epoch } else { access.epoch.max(port_trust.record.epoch) },
+        restarted_epoch: revocation::restarted_epoch(w, &access),
+        reset_epoch: port_trust.record.reset_epoch,
         shared: signed.shared.clone(),
         draft: port_trust.record.draft.clone().filter(|_| grants::takes_draft(w)),
     };
@@ -223,7 +225,7 @@ fn is_generation_acknowledged(w: &World, access: &AccessList) -> bool {
 /// again when a request is granted with it. etcd compares serial numbers without regard to the issuer, so those of this
 /// unit's certificates, and of the certificates issued for current grants, are never listed. The exception is
 /// Prometheus: its certificates are only for the monitor service, including those that an earlier release has issued.
-fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
+pub(super) fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
     let record = &w.host.tls.port_trust.record;
     let revoked = &access.revoked | &(&record.revoked - &(&record.withdrawn | &access.withdrawn));
     let mut all = revoked.clone();

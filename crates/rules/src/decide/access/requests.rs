@@ -225,7 +225,7 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
     let asked = access_list.grants.iter().filter(|(_, it)| it.holder == Holder::EtcdClient);
     let all = asked.filter(|(key, _)| successor(key).is_none());
     let ended: Vec<String> = all.map(|(key, _)| key).filter(has_ended).cloned().collect();
-    ended.iter().for_each(|key| access_list.end(key));
+    ended.iter().for_each(|key| access_list.revoke(key));
     count_changes(w, access_list);
 }
 

@@ -7,6 +7,7 @@ mod clock;
 mod expiry;
 mod prometheus;
 mod requested_rotation;
+mod revocation;
 
 use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::tls::Certificate;

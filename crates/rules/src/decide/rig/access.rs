@@ -156,6 +156,7 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
     cluster.end_mistakes();
     cluster.settle();
     cluster.judge_users();
+    cluster.judge_revoked_watches();
     cluster.is_stuck = false;
     cluster.settle();
     cluster.judge_end();
@@ -166,7 +167,8 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
 fn sequences_that_have_found_a_fault_pass() {
     use Op::*;
     let confine = Prefixes(PREFIXES[3]);
-    let all: [(usize, &[Op]); 18] = [
+    let all: [(usize, &[Op]); 19] = [
+        (3, &[Stop(1), Revoke(3)]),
         (
             2,
             &[

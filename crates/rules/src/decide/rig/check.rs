@@ -193,6 +193,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         }
         Step::WriteTrusted { authorities, restart } => access::check_trusted(w, authorities, *restart),
         Step::WritePortTrust(change) => access::check_port_trust(w, change),
+        Step::ResetConnections { epoch } => access::check_reset(w, *epoch),
         Step::ChangeUsers(changes) => access::check_users(w, &changes.concat()),
         // None of these touches data or membership, nor starts, stops or restarts a server.
         Step::InstallSnap(_)

@@ -475,6 +475,7 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
             host.software.snapd_says = SnapdSays::nothing("it was changed since");
         }
         Step::WriteRevoked(serials) => host.tls.port_trust.revoked = Some(serials.clone()),
+        Step::ResetConnections { epoch } => host.tls.port_trust.record.reset_epoch = *epoch,
         Step::JudgeChange(change) => host.server.change = Some((**change).clone()),
         Step::EndChange { cancels_restart } => {
             host.server.change = None;

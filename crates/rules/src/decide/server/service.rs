@@ -12,9 +12,11 @@ use etcd_charm_ports::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 
 use super::ports::{self, Ports, peer_url};
 use super::{addresses, fallback, metrics, starting, tuning};
+use crate::decide::access::revocation;
 use crate::decide::reports::link_faults;
 use crate::decide::versions::{outdated, v2_cleanup, version_skew};
-use crate::decide::{Next, wording};
+use crate::decide::{Next, Waiting, wording};
+use crate::event::Event;
 use crate::options::{EnableV2, INSECURE_PORT, Options};
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
 use crate::step::{Step, StepKind};
@@ -101,20 +103,25 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     if let Some(next) = ports::before_restart(w, options) {
         return Some(next);
     }
-    match w.attempts.failed(StepKind::RestartService) {
-        // The status reports the lost quorum.
-        Some(_) if w.members().is_none() => None,
-        // While a member is unhealthy no other one restarts, and the operator has to know about that one.
-        Some(refusal) => {
-            let waits = || {
-                wording::with_joiner(w, OptionReason::AwaitsRestart { refusal: refusal.to_owned() }.into())
-            };
-            Some(Next::Done(
-                wording::sick_members(w).or_else(|| link_faults::restart_blocker(w)).unwrap_or_else(waits),
-            ))
-        }
-        None => Some(Next::Do(Step::RestartService)),
+    if let Some(refusal) = w.attempts.failed(StepKind::RestartService) {
+        return postponed_restart(w, refusal).map(Next::Done);
     }
+    let Some(obstacle) = revocation::why_not_await_restart(w) else {
+        return Some(Next::Do(Step::RestartService));
+    };
+    let reason = postponed_restart(w, &obstacle)?;
+    // No hook announces that a member has recovered by itself, so a hook gives it a moment.
+    let is_action = matches!(w.event, Event::Action(_));
+    Some(if is_action { Next::Done(reason) } else { Next::Wait(Waiting::Members(reason)) })
+}
+
+/// The status of a member that cannot restart now; `None` without a quorum, which the status reports anyway.
+fn postponed_restart(w: &World, refusal: &str) -> Option<Reason> {
+    w.members()?;
+    let waits =
+        || wording::with_joiner(w, OptionReason::AwaitsRestart { refusal: refusal.to_owned() }.into());
+    // While a member is unhealthy no other one restarts, and the operator has to know about that one.
+    Some(wording::sick_members(w).or_else(|| link_faults::restart_blocker(w)).unwrap_or_else(waits))
 }
 
 /// A running server cannot be reached once its file no longer says where it listens, and its next start would

@@ -72,6 +72,8 @@ pub(crate) struct Cluster {
     /// A member that is down does not start.
     pub is_stuck: bool,
     pub restarts: usize,
+    /// How often a member has reset its clients' connections.
+    pub resets: usize,
     /// How many steps and changes of databags there have been.
     pub changes: usize,
     /// The first promise that was broken.
@@ -150,6 +152,7 @@ impl Cluster {
             was_shop_named: false,
             is_stuck: false,
             restarts: 0,
+            resets: 0,
             changes: 0,
             fault: None,
         };
@@ -255,7 +258,19 @@ impl Cluster {
         match step {
             Step::ChangeUsers(changes) => *hook = Some(changes.concat().into()),
             Step::StartService | Step::RestartService => self.start(at),
+            Step::ResetConnections { .. } => {
+                write_files(w, step);
+                self.reset_connections(at);
+            }
             other => write_files(w, other),
+        }
+    }
+
+    /// Clients that the member still admits connect again at once.
+    fn reset_connections(&mut self, at: usize) {
+        self.resets += 1;
+        for one in 0..self.clients.len() {
+            self.clients[one].watches[at] = self.widest(&self.clients[one], Some(at));
         }
     }
 

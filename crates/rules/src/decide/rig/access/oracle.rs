@@ -2,6 +2,7 @@
 //!
 //! - members trust each other and the charm;
 //! - whoever was reported as revoked is refused by each member from its unit's next step on;
+//! - a revoked person has no watch once the hooks are done, even while a member is down;
 //! - whoever is confined is never wider, until the operator says so;
 //! - a client that follows any one unit within `ca_change_delay` is never refused, and knows every server;
 //! - no consumer gets the keys of Kubernetes or of another consumer;
@@ -106,7 +107,7 @@ impl Cluster {
     }
 
     /// What a client can do with all that it has ever held, at this member or at any.
-    fn widest(&self, client: &Client, unit: Option<usize>) -> Rights {
+    pub(super) fn widest(&self, client: &Client, unit: Option<usize>) -> Rights {
         let gets_in = |pair: &&Held| {
             self.verdicts(1, &pair.leaf).any(|(at, admits)| admits && unit.unwrap_or(at) == at)
         };
@@ -231,6 +232,15 @@ impl Cluster {
             client.pairs.is_empty() || client.pairs.iter().any(|it| !rights(&self.users, &it.leaf).is_empty())
         };
         self.demand(handed.clone().all(has_user), || "a client has no user".to_owned());
+    }
+
+    /// Once hooks change nothing, no running member has a watch of a person whom `revoke-client` has revoked.
+    pub fn judge_revoked_watches(&mut self) {
+        let is_revoked = |client: &&Client| client.kind == Kind::Person && !client.lost.is_empty();
+        let running = Vec::from_iter((0..self.units.len()).filter(|at| self.units[*at].server.is_some()));
+        let has_watch = |client: &Client| running.iter().any(|at| !client.watches[*at].is_empty());
+        let holds = !self.clients.iter().filter(is_revoked).any(has_watch);
+        self.demand(holds, || "a revoked person keeps a watch".to_owned());
     }
 
     pub fn judge_end(&mut self) {

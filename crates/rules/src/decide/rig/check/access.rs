@@ -33,6 +33,13 @@ pub(super) fn check_port_trust(w: &World, change: &PortTrustChange) -> Verdict {
     demand(change.restart || !is_unread, "the server would never read its files")
 }
 
+pub(super) fn check_reset(w: &World, epoch: u64) -> Verdict {
+    let port_trust = &w.host.tls.port_trust;
+    demand(epoch > port_trust.record.reset_epoch, "the clients were already reset for this revocation")?;
+    demand(epoch > port_trust.record.restarted_epoch, "the server has restarted since the revocation")?;
+    demand(port_trust.revoked.is_some(), "no client could connect again")
+}
+
 pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
     demand(w.leads(), "only the leader keeps the users")?;
     let users = w.etcd.users.known();

@@ -1,0 +1,49 @@
+//! The connections of clients on other machines to this unit's server.
+//!
+//! Invariant: a reset affects neither the backup service, whose watch must deliver every write, nor another program
+//! that listens on the same port at another address.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use etcd_charm_ports::etcd::{is_here, port_of};
+use etcd_charm_ports::host;
+use etcd_charm_ports::paths::COMMON;
+use etcd_charm_rules::state::StateFile;
+
+use crate::member;
+
+/// Selects those connections.
+#[derive(Debug)]
+pub struct ClientConnections {
+    /// Where the running server accepts clients.
+    pub listeners: BTreeSet<SocketAddr>,
+    /// The addresses that the backup service may use. Its connection can be older than the present configuration.
+    own_addresses: Vec<IpAddr>,
+}
+
+impl ClientConnections {
+    /// Asks the kernel where the server listens, because its configuration file may be newer than the server.
+    pub async fn find() -> Result<ClientConnections> {
+        let common = Path::new(COMMON);
+        let mut urls = member::endpoints(common)?;
+        // While a restart is due, its mark has the URL at which the server answers until then.
+        urls.extend(StateFile::RestartDue.text()?);
+        let ports = BTreeSet::from_iter(urls.iter().filter_map(|url| port_of(url)));
+        let pid = host::etcd_service().state().await?.main_pid.context("etcd is not running")?;
+        let mut listeners = host::listeners(pid).context("cannot find etcd's listeners")?;
+        listeners.retain(|listener| ports.contains(&listener.port()));
+        ensure!(!listeners.is_empty(), "etcd is not listening on its client port");
+        let mut own_addresses = member::certified_addresses(common);
+        // The certificate may also cover a load balancer, through which all clients connect.
+        own_addresses.retain(|address| is_here(*address));
+        Ok(ClientConnections { listeners, own_addresses })
+    }
+
+    /// Resets the connections that are established now.
+    pub async fn reset(&self) -> Result<()> {
+        host::reset_connections(&self.listeners, &self.own_addresses).await
+    }
+}
