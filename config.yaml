@@ -127,9 +127,11 @@ options:
       Which client certificates etcd accepts. With `own`, it accepts only certificates that this application has issued,
       or has accepted from consumers on the `etcd-client` endpoint. With `relation`, it also accepts every certificate
       signed by the server CA (see `certificate_authority`), no matter whom it was issued to. With `auto`, a new cluster
-      uses `own`, and an existing cluster keeps its mode. Setting `client_access=by_role` switches it to `own`.
+      uses `own`. A cluster that still accepts the server CA's clients moves to `own` in two steps, which the status
+      announces: after 14 days related applications get new certificates, and 14 days later the old ones stop working.
+      Setting `client_access=by_role` switches it to `own` at once.
 
-      When the mode changes, related applications get new certificates, and must load them within `ca_change_delay`.
+      When you change the mode, related applications get new certificates, and must load them within `ca_change_delay`.
       After a change to `own`, credentials from `package-client-credentials` stop working if the server CA signed them.
   client_access:
     type: string

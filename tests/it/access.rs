@@ -1,5 +1,6 @@
 //! Only whom etcd was told of gets in: the table in SECURITY.md is made here, with real connections.
 
+mod migration;
 mod prometheus;
 mod requests;
 mod revocation;

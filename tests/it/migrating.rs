@@ -221,7 +221,9 @@ mod long {
                 assert!(moved.wait().unwrap().success(), "the data never moved");
             }
             model.run_action(unit, &order);
-            assert_eq!(model.shown(unit), "active Healthy with 3 known peers");
+            // Once the ports have CAs of their own, a notice about the server CA's clients follows.
+            let shown = model.shown(unit);
+            assert!(shown.starts_with("active Healthy with 3 known peers"), "{shown}");
             // The leader does not count units that still run the package as lost.
             model.check_all();
             model.wait_for(unit, Active, "Healthy with 3 known peers");

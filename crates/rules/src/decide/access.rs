@@ -7,6 +7,7 @@ pub mod grants;
 pub(crate) mod handed;
 pub mod last_steps;
 pub mod listing;
+pub(crate) mod migration;
 pub mod people;
 pub(crate) mod port_trust;
 pub(crate) mod progress;

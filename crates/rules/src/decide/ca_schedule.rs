@@ -4,6 +4,7 @@
 use etcd_charm_ports::times;
 use etcd_charm_ports::tls::{self, Bundle, Certificate};
 
+use super::access::migration;
 use crate::reason::Warning;
 use crate::relations::access::Holder;
 use crate::relations::port_trust::generation;
@@ -27,6 +28,9 @@ pub enum Cause {
     /// A related authority's CA ends, unless that authority replaces it earlier.
     #[display("the server CA expires")]
     ServerCaLifetime,
+    /// `client_authority=auto` ends the access of the server CA's clients.
+    #[display("etcd will stop accepting certificates from the server CA")]
+    ServerCaDrop,
 }
 
 /// The time from which credentials cannot be relied on. The earlier of two is the smaller.
@@ -82,8 +86,12 @@ pub fn admitted_until(w: &World, leaf: &Certificate, holder: Holder) -> End {
     if w.peers.access.retired.has_issued(leaf) {
         return own.min(End { at_s: w.now_s, cause: Cause::ClientCaChange });
     }
-    if matches!(holder, Holder::Person | Holder::EtcdClient) || generation(leaf).is_none() {
+    if matches!(holder, Holder::Person | Holder::EtcdClient) {
         return own;
+    }
+    if generation(leaf).is_none() {
+        let drop = migration::drop_s(w).map(|at_s| End { at_s, cause: Cause::ServerCaDrop });
+        return drop.into_iter().fold(own, End::min);
     }
     let Some(change) = client_ca_change(w) else { return own };
     let is_current = w.peers.access.authorities.as_ref().is_some_and(|cas| cas.anchor().has_issued(leaf));

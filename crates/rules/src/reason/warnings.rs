@@ -153,6 +153,25 @@ reasons! {
         help: "One of the charm's own CAs will be rotated within 90 days. Related applications will get \
             `ca_change_delay` to load their new files, but credentials from `package-client-credentials` get no \
             grace period. [Prepare for the rotation](alerts.md#etcdcachangecoming).";
+    ClientSwitchComing { date: String = "2027-03-14", application: String = "etcd" }
+        Active: "related applications will get new client certificates on {date}, which restarts Kubernetes API \
+            servers; 14 days later, client certificates from the server CA will stop working, including the shared \
+            one; to switch now: juju config {application} client_authority=own; to keep them: juju config \
+            {application} client_authority=relation",
+        short: "clients get new certificates on {date}",
+        flags: EndsByHook,
+        help: "The cluster still accepts every certificate from the server CA, and `client_authority=auto` will [end \
+            that in two steps](../how-to/control-access.md#stop-accepting-client-certificates-from-the-server-ca). \
+            After the date, each step waits until the cluster is healthy and no other CA is being changed.";
+    ServerCaDropComing { date: String = "2027-03-28", application: String = "etcd" }
+        Active: "client certificates from the server CA will stop working on {date}, including the earlier shared \
+            one: give scripts new credentials from package-client-credentials; to switch now: juju config \
+            {application} client_authority=own; to keep them: juju config {application} client_authority=relation",
+        short: "old client certificates stop working on {date}",
+        flags: EndsByHook,
+        help: "Related applications have their new certificates, and both kinds work until that date. Restart any \
+            clients that read their certificate files only at startup, and replace credentials that were generated \
+            without a name.";
     RequestRejected { who: String = "prometheus", endpoint: &'static str = "prometheus", reason: String }
         Active: "{who} rejected the {endpoint} request: {reason}",
         short: "{who} rejected the {endpoint} request" | "the {endpoint} request was rejected",

@@ -71,6 +71,9 @@ pub struct AccessList {
     /// The client port is to drop the server CA but has not done so on all members, so resetting `client_authority`
     /// still takes that back.
     pub is_closing: bool,
+    /// `client_authority=auto` has moved related applications to the client CA, and the client port has yet to drop the
+    /// server CA.
+    pub is_migrating: bool,
     /// Who has access, by a key that is unique to the holder.
     pub grants: BTreeMap<String, Grant>,
     /// Serial numbers of the certificates of grants that have ended.
@@ -283,7 +286,7 @@ impl AccessList {
     /// hooks. People get theirs from an action, units sign their own, and consumers on `etcd-client` bring theirs.
     pub fn issues_for(&self, holder: Holder) -> bool {
         match holder {
-            Holder::Db | Holder::Shared => self.has_own_clients,
+            Holder::Db | Holder::Shared => self.has_own_clients || self.is_migrating,
             Holder::Proxy | Holder::Prometheus => true,
             Holder::EtcdClient | Holder::Person | Holder::Unit => false,
         }

@@ -1,11 +1,13 @@
 //! What each unit's two ports trust and need, in its peer databag. From these records alone every unit sees how far a
 //! change of CAs has got, whoever is leader and whatever died on the way.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::tls::Certificate;
 use serde::{Deserialize, Serialize};
+
+use super::Changes;
 
 const KEY: &str = "gates";
 
@@ -62,6 +64,28 @@ pub fn generation(leaf: &Certificate) -> Option<&str> {
     name.strip_prefix(OF_MEMBERS).or_else(|| name.strip_prefix(OF_CLIENTS))
 }
 
+/// The two notices with which `client_authority=auto` announces its move to the client CA.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Notice {
+    /// Related applications will get certificates from the client CA.
+    Switch,
+    /// The client port will drop the server CA.
+    Drop,
+}
+
+impl Notice {
+    const ALL: [Notice; 2] = [Notice::Switch, Notice::Drop];
+
+    /// The key in a unit's peer databag for the start of this notice.
+    pub fn key(self) -> &'static str {
+        match self {
+            Notice::Switch => "switch-notice-since",
+            Notice::Drop => "drop-notice-since",
+        }
+    }
+}
+
 /// What one unit publishes about its port trust. It is empty until the unit has the files, and for units of an earlier
 /// charm.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,18 +110,35 @@ pub struct UnitPortTrust {
     pub told_s: Option<u64>,
     /// The tags of the relations with an earlier grant to which the unit hands the new grant's pair.
     pub replaced: BTreeSet<String>,
+    /// The notices that are over by the unit's clock; `None` if it gives none. An earlier release removes this field
+    /// but leaves the keys with the starts, so those count only together with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notices_over: Option<BTreeSet<Notice>>,
+    /// When the unit began each notice (Unix time, in seconds). Each has a key of its own.
+    #[serde(skip)]
+    pub notice_starts_s: BTreeMap<Notice, u64>,
 }
 
 impl UnitPortTrust {
     /// Reads a unit's peer databag. Unreadable data counts as not published: nothing is dropped or changed because of
     /// it.
     pub fn read(bag: &Databag) -> UnitPortTrust {
-        bag.get(KEY).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+        let mut read: UnitPortTrust =
+            bag.get(KEY).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+        if read.notices_over.is_some() {
+            let start = |notice: Notice| Some((notice, bag.get(notice.key())?.parse().ok()?));
+            read.notice_starts_s = Notice::ALL.into_iter().filter_map(start).collect();
+        }
+        read
     }
 
-    /// The key and the value for this unit's peer databag.
-    pub fn write(&self) -> (String, Option<String>) {
-        (KEY.to_owned(), Some(serde_json::json!(self).to_string()))
+    /// The keys and values for this unit's peer databag.
+    pub fn write(&self) -> Changes {
+        let mut all = Changes::from([(KEY.to_owned(), Some(serde_json::json!(self).to_string()))]);
+        for notice in Notice::ALL {
+            all.insert(notice.key().to_owned(), self.notice_starts_s.get(&notice).map(u64::to_string));
+        }
+        all
     }
 
     /// Whether the unit has published its port trust. A unit that has done so needs at least one CA.

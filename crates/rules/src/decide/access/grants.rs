@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use etcd_charm_ports::tls::Certificate;
 
-use super::{handed, requested_rotation, requests, trust, users};
+use super::{handed, migration, requested_rotation, requests, trust, users};
 use crate::decide::delay::Delay;
 use crate::decide::rotation::who_does_not;
 use crate::relations::access::{AccessList, Authorities, Grant, Holder, successor};
@@ -37,11 +37,12 @@ pub fn current(w: &World) -> AccessList {
     access.is_in_use |= w.host.tls.port_trust.member.as_ref().is_some_and(|own| generation(own).is_some());
     access.is_closing &= !trust::is_server_ca_dropped(w, &Anchor::ServerCaForClients);
     if let Ok(options) = &w.options {
-        let is_own = options.access.is_own.unwrap_or(access.has_own_clients && !access.is_closing);
+        access.is_migrating &= options.access.is_own.is_none();
+        let is_own = options.access.is_own.unwrap_or_else(|| migration::advance(w, &mut access));
         access.is_closing = is_own && (access.is_closing || !access.has_own_clients);
         access.has_own_clients = is_own;
     }
-    if access.has_own_clients && !access.grants.contains_key(SHARED) {
+    if access.issues_for(Holder::Shared) && !access.grants.contains_key(SHARED) {
         access.grants.insert(SHARED.to_owned(), Grant::new(Holder::Shared, &shared_name(w), ""));
     }
     update_units(w, &mut access);

@@ -176,11 +176,12 @@ pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Del
         return (all.into_iter().chain(unknown.cloned()).collect(), None);
     }
     // A CA that the access list keeps trusted anyway needs no delay. Clients that move from the current generation to
-    // the server CA still get the delay, since that generation can be replaced at any time.
+    // the server CA still get the delay, since that generation can be replaced at any time. So do those that
+    // `client_authority=auto` moves off the server CA, since the operator can drop that CA at any time.
     let goal = trust::current_generation(w, access).map(|goal| goal.anchor());
     let goal = goal.filter(|goal| !held.contains(goal) && before.told_s.is_none());
     let stays = |it: &Anchor| {
-        Some(it) == goal.as_ref() || (*it == Anchor::ServerCaForClients && !access.has_own_clients)
+        Some(it) == goal.as_ref() || (*it == Anchor::ServerCaForClients && !access.issues_for(Holder::Db))
     };
     if now.is_empty() || all.difference(&now).all(stays) {
         return (now, None);

@@ -18,7 +18,7 @@ pub fn shared(w: &World) -> Result<Pair, String> {
     let access = &w.peers.access;
     let is_trusted =
         |pair: &Pair| Certificate::leaf(&pair.certificate).is_some_and(|it| trust::is_admitted(w, &it));
-    let pair = if access.has_own_clients {
+    let pair = if access.issues_for(Holder::Shared) {
         access.grants.get(grants::SHARED).and_then(|grant| grant.pair()).filter(is_trusted)
     } else {
         let is_of_server_ca =

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use etcd_charm_ports::etcd::Permission;
 use etcd_charm_ports::tls::{self, Certificate};
 
-use super::{grants, handed, requests, revocation, trust};
+use super::{grants, handed, migration, requests, revocation, trust};
 use crate::decide::{Next, rotation};
 use crate::relations::access::{AccessList, Authorities, Holder, metrics_serial, successor};
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
@@ -259,7 +259,10 @@ pub(crate) fn to_publish(w: &World) -> Option<UnitPortTrust> {
     }
     let access = grants::current(w);
     let (handed, delay) = handed::still_in_use(w, &access);
+    let notice_starts_s = migration::own_starts_s(w, &access);
     Some(UnitPortTrust {
+        notices_over: (!notice_starts_s.is_empty()).then(|| migration::notices_over(w, &notice_starts_s)),
+        notice_starts_s,
         trusted: trust::trusted_by_own_server(w),
         is_restart_due: w.host.server.restart_due.is_some(),
         keeps_old_server_key: w.keeps_old_server_key(),
@@ -272,13 +275,19 @@ pub(crate) fn to_publish(w: &World) -> Option<UnitPortTrust> {
 }
 
 /// When the rules about access have to run again even without a hook (Unix time, in seconds): for the renewal of the
-/// CAs, a unit's departure, the end of the clients' delay, or the end of a relation's limit on changes.
+/// CAs, a unit's departure, the end of the clients' delay or of a notice, or the end of a relation's limit on changes.
 pub(crate) fn due_s(w: &World) -> Option<u64> {
     let access = grants::current(w);
     let ca = access.authorities.as_ref().and_then(|own| Certificate::leaf(&own.members.certificate));
     let renewal_s = ca.filter(|_| w.leads()).and_then(|ca| u64::try_from(ca.due_s()).ok());
     // No hook says that a departing unit is gone.
     let departure_s = grants::awaits_departure(w, &access).then_some(w.now_s);
-    let all = [renewal_s, departure_s, handed::until_s(w, &access), requests::due_s(w)];
+    let all = [
+        renewal_s,
+        departure_s,
+        handed::until_s(w, &access),
+        migration::due_s(w, &access),
+        requests::due_s(w),
+    ];
     all.into_iter().flatten().min()
 }

@@ -75,7 +75,10 @@ pub(crate) fn of_client_authority(w: &World) -> Option<CaProgress> {
 /// The clients' deadline in a change that leaves the unit `active`.
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let access = grants::current(w);
-    let is_in_status = w.is_rotating() || access.is_closing;
+    // The notice has the later date until which the server CA's certificates work.
+    let is_in_notice =
+        access.is_migrating && handed::still_in_use(w, &access).0.contains(&Anchor::ServerCaForClients);
+    let is_in_status = w.is_rotating() || access.is_closing || is_in_notice;
     let delay = handed::running_delay(w, &access).filter(|_| !is_in_status)?;
     Some(Warning::CaChange { progress: during(w, delay) })
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::tls::Bundle;
 
-use super::{grants, progress};
+use super::{grants, listing, progress};
 use crate::decide::ca_waits::waiting;
 use crate::decide::certificates::ca_rotation;
 use crate::reason::{CaProgress, CaStep, CaWait};
@@ -74,7 +74,7 @@ pub fn plan(w: &World) -> Result<Plan, String> {
         new_server_ca: BTreeSet::new(),
         named_clients: BTreeSet::new(),
         delay_s: options.ca_change_delay_s,
-        replaces_shared: is_internal || access.has_own_clients,
+        replaces_shared: is_internal || access.issues_for(Holder::Shared),
         replaces_server_keys: w.rotates_server_key(),
         remaining_access: remaining_access(w),
         access,
@@ -96,7 +96,8 @@ fn remaining_access(w: &World) -> Option<RemainingAccess> {
     if w.authority.is_internal() {
         return None;
     }
-    if !w.peers.access.has_own_clients {
+    let access = &w.peers.access;
+    if !access.has_own_clients || (access.is_migrating && listing::admits_others(w)) {
         return Some(RemainingAccess::ProvidersKeys);
     }
     let of_peers = w.peers.existing().filter_map(|(_, peer)| peer.record.version.clone());

@@ -5,6 +5,7 @@ mod ca_schedule;
 mod clients;
 mod clock;
 mod expiry;
+mod migration;
 mod prometheus;
 mod requested_rotation;
 mod revocation;

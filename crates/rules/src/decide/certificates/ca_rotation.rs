@@ -278,7 +278,7 @@ pub(crate) fn continues_s(w: &World) -> Option<u64> {
 }
 
 /// The certificates that are signed and usable, but not in use yet.
-pub(super) fn pending(w: &World) -> Option<&Credentials> {
+pub(crate) fn pending(w: &World) -> Option<&Credentials> {
     let AuthorityReply::Usable(new) = &w.authority.answer else { return None };
     (!same_leaves(w.host.tls.credentials.as_ref()?, new)).then_some(new)
 }

@@ -64,6 +64,7 @@ const CHECKS: &[Check] = &[
     Check::Machine(inherited::note),
     Check::FullList(unread_relations),
     // These warnings can last for months, and must not hide a new one.
+    Check::Full(access::migration::note),
     Check::Full(ca_schedule::note),
     Check::Full(untested_version),
     Check::Machine(kept::note),

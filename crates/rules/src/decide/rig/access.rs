@@ -38,6 +38,8 @@ pub(crate) enum Op {
     Start,
     Pass(u64),
     Settle,
+    /// The hooks finish, and then one notice of `client_authority=auto` passes.
+    Fortnight,
     Authority(&'static str),
     ByRole(bool),
     Prefixes(&'static str),
@@ -75,6 +77,7 @@ fn ops() -> impl Strategy<Value = Op> {
         1 => Just(Op::Start),
         6 => (1..700u64).prop_map(Op::Pass),
         2 => Just(Op::Settle),
+        2 => Just(Op::Fortnight),
         2 => prop::sample::select(&["auto", "own", "relation"][..]).prop_map(Op::Authority),
         3 => prop::bool::weighted(0.7).prop_map(Op::ByRole),
         4 => prop::sample::select(&PREFIXES[..]).prop_map(Op::Prefixes),
@@ -108,6 +111,10 @@ fn happen(cluster: &mut Cluster, op: Op) {
         Op::Start => cluster.is_stuck = false,
         Op::Pass(seconds) => cluster.now_s += seconds,
         Op::Settle => cluster.settle(),
+        Op::Fortnight => {
+            cluster.settle();
+            cluster.now_s += 14 * 86_400;
+        }
         Op::Authority(value) => cluster.configure("client_authority", value),
         Op::ByRole(true) => cluster.configure("client_access", "by_role"),
         Op::ByRole(false) => {

@@ -70,5 +70,5 @@ fn an_archive_that_a_change_under_way_will_break_is_promised_no_time() {
     cluster.wait(0);
     assert_eq!(shared_until(cluster.world(0)), at_once, "its pair is from the old CA");
     cluster.wait(600);
-    assert_eq!(shared_until(cluster.world(0)).cause, Cause::Lifetime);
+    assert_eq!(shared_until(cluster.world(0)).cause, Cause::ServerCaDrop);
 }

@@ -65,6 +65,7 @@ impl Topic {
             Backups { .. } | BackupsPaused { .. } | WritesLost { .. } => Topic::BackupsTaken,
             RequestRejected { .. } | Monitor { .. } => Topic::Monitoring,
             PlainHttp | Access { .. } => Topic::ClientPort,
+            ClientSwitchComing { .. } | ServerCaDropComing { .. } => Topic::ClientPort,
             NoAutoCompaction => Topic::Compaction,
             Untested { .. } => Topic::Etcd,
         })

@@ -38,7 +38,7 @@ pub(super) fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, C
         .chain(slow_restart(w))
         .chain(trust)
         .chain(server_ca_progress::record(w))
-        .chain(port_trust::to_publish(w).map(|own| own.write()))
+        .chain(port_trust::to_publish(w).iter().flat_map(|own| own.write()))
         .collect();
     Some((w.peers.relation.clone()?, changes(&w.peers.own, &own)))
 }

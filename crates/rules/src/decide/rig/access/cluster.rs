@@ -67,6 +67,8 @@ pub(crate) struct Cluster {
     pub is_provider_silent: bool,
     /// The operator has asked the client port to trust the server CA, whose shared pair cannot be revoked.
     pub was_reopened: bool,
+    /// Since when the operator has left `client_authority` alone; `None` once they have chosen a mode.
+    pub auto_since_s: Option<u64>,
     /// `shop` has had an entry in `client_prefixes`, so its request is judged anew without one.
     pub was_shop_named: bool,
     /// A member that is down does not start.
@@ -136,6 +138,7 @@ impl Cluster {
         let users = Users { users: theirs.into(), ..Users::default() };
         let mut cluster = Cluster {
             now_s: units[0].world.now_s,
+            auto_since_s: Some(units[0].world.now_s),
             units,
             leader: 0,
             options: Map::from_iter([("snapd_refresh".to_owned(), "".into())]),

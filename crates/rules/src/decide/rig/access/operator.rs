@@ -82,6 +82,9 @@ impl Cluster {
         if value == "relation" {
             self.theft.server_certificates.clear();
         }
+        if ["own", "relation", "by_role"].contains(&value) {
+            self.auto_since_s = None;
+        }
         self.was_shop_named |= value.contains("shop=");
         self.reconsider();
     }

@@ -6,6 +6,7 @@
 //! - whoever is confined is never wider, until the operator says so;
 //! - a client that follows any one unit within `ca_change_delay` is never refused, and knows every server;
 //! - no consumer gets the keys of Kubernetes or of another consumer;
+//! - unless the operator chooses a mode, the client port trusts the server CA for at least four weeks;
 //! - no unit is active during a requested rotation;
 //! - a requested rotation ends, and from then on no port trusts an old CA;
 //! - the operator's users never change;
@@ -117,8 +118,16 @@ impl Cluster {
     pub fn judge(&mut self) {
         self.judge_members();
         self.judge_theft();
+        self.judge_notices();
         self.judge_rights();
         (0..self.clients.len()).for_each(|at| self.judge_service(at, false));
+    }
+
+    fn judge_notices(&mut self) {
+        let is_early = self.auto_since_s.is_some_and(|since_s| self.now_s < since_s + 28 * 86_400);
+        let is_open =
+            self.units.iter().all(|it| it.world.host.tls.port_trust.admits(&Anchor::ServerCaForClients));
+        self.demand(is_open || !is_early, || "the server CA is dropped without both notices".to_owned());
     }
 
     fn judge_theft(&mut self) {
