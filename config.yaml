@@ -147,7 +147,8 @@ options:
       demotes its primary.
 
       Prefix restrictions do not apply to the v2 store. In all versions of etcd 3.4, and in patch releases before
-      3.5.33, 3.6.14 and 3.7.1, a restricted client can still watch keys outside its prefixes.
+      3.5.33, 3.6.14 and 3.7.1, a restricted client can still watch keys outside its prefixes. On those versions, a new
+      restricted client gets no credentials.
   client_prefixes:
     type: string
     default: ""

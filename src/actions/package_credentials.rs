@@ -136,6 +136,7 @@ async fn named(world: &World, given: &Parameters, tools: &Tools) -> Result<Pair>
     let days = whole.with_context(|| format!("days: {days} is not a whole number"))? as i64;
     let (ca, until_s) = people::signing_ca_and_expiry(world, name, days).map_err(Error::msg)?;
     people::check_login(world, name, *password_login).map_err(Error::msg)?;
+    people::check_restriction(world, name, *password_login).map_err(Error::msg)?;
     let pair = if *password_login {
         issuing::password_client(&ca, name, until_s)?
     } else {

@@ -11,6 +11,7 @@ import json
 import os
 import pathlib
 import shutil
+import subprocess
 import tarfile
 import tempfile
 import zipfile
@@ -173,9 +174,12 @@ def test_a_restore_returns_to_the_snapshot(juju, client, tmp_path):
 
 
 def test_members_upgrade_to_a_release_of_the_next_version(juju, client, tmp_path):
+    # Unlike the distribution's 3.5, this patch enforces prefixes, which the consumer on etcd-client needs later.
+    snap = pathlib.Path(os.environ["JUJU_SIM_SNAPS"], "etcd/3.5/candidate.snap")
+    subprocess.run(["unsquashfs", "-no-progress", "-no-xattrs", "-dest", tmp_path / "snap", snap], check=True)
     release = tmp_path / "etcd-v3.5.tar.gz"
     with tarfile.open(release, "w:gz", compresslevel=1) as archive:
-        archive.add(BINARIES / "3.5", "etcd-v3.5")
+        archive.add(tmp_path / "snap/bin", "etcd-v3.5")
     for unit in juju.status().apps["etcd"].units:
         juju.scp(release, f"{unit}:{release.name}")
     checksum = hashlib.sha256(release.read_bytes()).hexdigest()

@@ -8,11 +8,11 @@ mod secrets;
 mod table;
 
 use crate::certificates::{SHORT_DELAY, pids};
-use crate::on_kinds;
 use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, test_charm, wait_until};
+use crate::{OLD_ETCD, on_kinds};
 use table::{COMMON, carry, etcdctl, pack};
 
-on_kinds!(who_can_do_what: OLD_ETCD; NEWEST);
+on_kinds!(who_can_do_what: NEWEST; OLD_ETCD);
 
 fn who_can_do_what(kind: Kind) {
     let model = Model::new(kind);
@@ -47,7 +47,13 @@ fn who_can_do_what(kind: Kind) {
     let snapshot = model.run_action("etcd/0", &["snapshot"])["snapshot"]["path"].as_str().unwrap().to_owned();
 
     model.run(&["config", "etcd", "client_access=by_role", "client_prefixes=confined=/confined/"]);
-    for name in ["shop", "older"] {
+    // The oldest etcd does not enforce prefixes, so it admits no new restricted client.
+    let has_requests = kind.channel != OLD_ETCD.channel;
+    if !has_requests {
+        model.wait_for("etcd/0", Active, "gets no credentials: etcd 3.4.");
+        model.wait_for("etcd/1", Active, "restricted clients can watch all keys");
+    }
+    for name in ["shop", "older"].into_iter().filter(|_| has_requests) {
         model.wait_for(name, Active, &format!("User {name} of etcd {}", &kind.channel[..3]));
         carry(&model, &format!("{name}/0"), "/var/lib/requirer", name);
         // It was told no sooner than it could get in.
@@ -55,8 +61,8 @@ fn who_can_do_what(kind: Kind) {
         model.shell("etcd/0", &etcdctl(name, &format!("--endpoints {told} put /{name}/key value")));
     }
     model.settle(2);
-    access_ends(&model);
-    table::compare(&model);
+    access_ends(&model, has_requests);
+    table::compare(&model, has_requests);
     a_lost_list_is_written_again(&model);
 
     // The snapshot has neither the charm's users nor users and roles on, and the revocations are newer than it.
@@ -66,27 +72,26 @@ fn who_can_do_what(kind: Kind) {
     model.attach(&format!("snapshot={file}")).settle(1);
     model.run_action("etcd/0", &["restore"]);
     model.settle(1);
-    table::compare(&model);
+    table::compare(&model, has_requests);
 
     model.reset("client_access,client_prefixes").settle(1);
     assert_eq!(model.etcdctl("etcd/0", "user list"), "root\ntheirs\n");
     model.shell("etcd/0", &etcdctl("confined", "put /registry/key value"));
     assert!(!model.attempt(&["ssh", "etcd/0", &etcdctl("prometheus", "get /registry/key")]).status.success());
-    assert!(!model.attempt(&["ssh", "etcd/0", &etcdctl("shop", "get /shop/key")]).status.success());
+    if has_requests {
+        assert!(!model.attempt(&["ssh", "etcd/0", &etcdctl("shop", "get /shop/key")]).status.success());
+    }
     model.assert_no_hook_failed();
 }
 
 /// A relation, a person and a unit go. The first two have a watch open, which ends too.
-fn access_ends(model: &Model) {
+fn access_ends(model: &Model, has_requests: bool) {
     let listed = model.run_action("etcd/1", &["list-clients"])["output"].as_str().unwrap().to_owned();
-    for line in [
-        "confined-db-",
-        ": db, only /confined/, until",
-        "person: person, not restricted",
-        "shop: etcd-client",
-    ] {
+    let leak = if has_requests { ", until" } else { " (but can watch all keys on etcd 3.4." };
+    for line in ["confined-db-", &format!(": db, only /confined/{leak}"), "person: person, not restricted"] {
         assert!(listed.contains(line), "{listed}");
     }
+    assert_eq!(listed.contains("shop: etcd-client"), has_requests, "{listed}");
     let seen = |name: &str| model.shell("etcd/0", &format!("touch /tmp/{name}.seen; cat /tmp/{name}.seen"));
     let names = ["removed", "revoked", "person"];
     let watch =

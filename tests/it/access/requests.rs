@@ -1,6 +1,6 @@
 //! Several applications on `etcd-client` change their requests at the same time.
 
-use crate::PRESENT;
+use crate::NEXT;
 use crate::sim::{Active, Model, test_charm, wait_until};
 
 const APPLICATIONS: [&str; 3] = ["shop", "stock", "billing"];
@@ -25,7 +25,7 @@ fn restarts_for(model: &Model, setting: fn(&str) -> String) -> usize {
 
 #[test]
 fn requests_and_withdrawals_that_are_there_together_cause_one_restart() {
-    let model = Model::new(PRESENT);
+    let model = Model::new(NEXT);
     let options = ["--config", "certificate_authority=internal", "--config", "client_access=by_role"];
     model.deploy_etcd_with(1, &options);
     for name in APPLICATIONS {

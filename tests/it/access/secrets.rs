@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::PRESENT;
+use crate::NEXT;
 use crate::sim::{Active, Kind, Model, wait_until};
 
 const TOOLS: &str = "/var/lib/juju/tools/unit-etcd-0";
@@ -55,7 +55,7 @@ fn wait_until_unrelated(model: &Model) {
 /// Juju 4.0 also rejects a hook that adds a secret and removes it again.
 #[test]
 fn the_leader_gets_past_what_juju_refuses_and_nothing_piles_up() {
-    let model = model_with_shop(Kind { juju: "4.0", ..PRESENT });
+    let model = model_with_shop(Kind { juju: "4.0", ..NEXT });
 
     // The relation is removed while the leader answers, and this Juju's goal state does not say so.
     put_before(&model, "goal-state", &format!("{TOOLS}/real/goal-state \"$@\" | sed s/broken/joined/; exit"));
@@ -116,7 +116,7 @@ fn the_leader_gets_past_what_juju_refuses_and_nothing_piles_up() {
 
 #[test]
 fn a_consumer_learns_of_a_change_that_happens_during_secret_remove() {
-    let model = model_with_shop(PRESENT);
+    let model = model_with_shop(NEXT);
     model.integrate("shop", "etcd:etcd-client").wait_for("shop", Active, "User shop");
     model.settle(1);
     let uris = || {

@@ -118,7 +118,8 @@ fn row(at: usize, (_, holder, key): (&str, &str, &str), revision: &str) -> Strin
 
 /// Fails the test unless SECURITY.md has the table that the cluster makes. A refusal takes as long as a client is
 /// patient, so several rows are tried at once; a busy machine may turn a yes into a no, but never the reverse.
-pub fn compare(model: &Model) {
+/// Without `has_requests`, the cluster has no consumers on `etcd-client`.
+pub fn compare(model: &Model, has_requests: bool) {
     let put = |key: &str| {
         model.etcdctl("etcd/0", &format!("put {key} value -w fields | awk '/Revision/ {{print $3}}'"))
     };
@@ -126,7 +127,7 @@ pub fn compare(model: &Model) {
         ["/registry/key", "/confined/key", "/shop/key", "/theirs/key"].map(put)[0].trim().to_owned();
     let mut cells = [["no"; 5]; ROWS.len()];
     let line = |at: usize, cells: &[&str; 5]| format!("| {} | {} |\n", ROWS[at].0, cells.join(" | "));
-    let mut open: Vec<usize> = (0..ROWS.len()).collect();
+    let mut open: Vec<usize> = (0..ROWS.len()).filter(|at| has_requests || ROWS[*at].1 != "shop").collect();
     wait_until("the table of SECURITY.md", || {
         for some in open.chunks(5) {
             let script: String = some.iter().map(|at| row(*at, ROWS[*at], &revision)).collect();

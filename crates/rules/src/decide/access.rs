@@ -2,6 +2,7 @@
 //! client port's only CAs are the member CA and the client CA. [`certificates`](super::certificates) covers the server
 //! CA, by which clients know the servers.
 
+pub(crate) mod admission;
 pub mod expiry;
 pub mod grants;
 pub(crate) mod handed;

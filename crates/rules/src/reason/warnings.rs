@@ -1,7 +1,7 @@
 //! Warnings for a unit that is serving. While one is shown, every `update-status` is a full check, unless the warning
 //! has the flag `EndsByHook`.
 
-use etcd_charm_ports::etcd::Minor;
+use etcd_charm_ports::etcd::{Minor, Version};
 
 use super::table::reasons;
 use super::{AccessTrouble, BackupTrouble, CaProgress, Short};
@@ -279,6 +279,23 @@ reasons! {
         short_from: trouble.short().prefixed("access: "),
         help: "A change to [client access](../how-to/control-access.md) is not complete, or a request on \
             `etcd-client` has not been granted. See [the warnings about access](#warnings-about-access).";
+    NotAdmitted {
+        application: String = "my-app",
+        why: String = "etcd 3.4.23 cannot restrict a client to key prefixes; upgrade all members to 3.5.33 or later"
+    }
+        Active: "{application} gets no credentials: {why}",
+        short: "{application} gets no credentials on this etcd version" | "a restricted client needs a newer etcd",
+        flags: EndsByHook,
+        help: "The application is new and restricted to key prefixes, but [this etcd would let it watch all \
+            keys](etcd-versions.md#versions). It gets its credentials once all members are \
+            [upgraded](../how-to/upgrade-etcd.md). On `db` and `proxy`, you can instead lift its restriction.";
+    PrefixesLeak { version: Version = "3.4.23", fixed: Version = "3.5.33" }
+        Active: "restricted clients can watch all keys on etcd {version}: upgrade to {fixed} or later",
+        short: "restricted clients can watch all keys",
+        next: "upgrade etcd",
+        flags: EndsByHook,
+        help: "The clients keep their credentials, and `list-clients` shows which ones are affected. \
+            [Upgrade etcd](../how-to/upgrade-etcd.md).";
     Monitor { why: String }
         Active: "the service for the charm's metrics: {why}",
         short: "the service for the charm's metrics is not set up",

@@ -34,6 +34,12 @@ pub fn successor(key: &str) -> Option<&str> {
     key.strip_prefix(EARLIER)
 }
 
+/// Who holds the grant with this key: the key itself, without the mark of an earlier grant and without a request's id.
+fn client_of(key: &str) -> &str {
+    let key = successor(key).unwrap_or(key);
+    key.split_once('/').map_or(key, |(tag, _)| tag)
+}
+
 /// The serial number of every certificate for Prometheus. It is always in the revocation list, so no member admits such
 /// a certificate even for a moment. The monitor service does not read that list.
 pub fn metrics_serial() -> String {
@@ -81,6 +87,9 @@ pub struct AccessList {
     /// Serial numbers of the certificates of ended grants on `etcd-client`. They are kept apart from `revoked`, since
     /// those consumers choose their own serial numbers.
     pub withdrawn: BTreeSet<String>,
+    /// The people and the remaining relations that have had credentials under a grant that has ended, by the key of
+    /// the person's grant or by the relation's tag.
+    pub former_clients: BTreeSet<String>,
     /// Grows whenever open connections have to end; each member then restarts.
     pub epoch: u64,
     /// The epoch of the last revocation of a client. A member that cannot restart for it resets its connections.
@@ -268,7 +277,10 @@ impl AccessList {
         let Some(grant) = self.grants.remove(key) else { return };
         self.end(&earlier(key));
         let is_client = !matches!(grant.holder, Holder::Unit | Holder::Prometheus);
-        self.epoch += u64::from(is_client && !grant.serials.is_empty());
+        if is_client && !grant.serials.is_empty() {
+            self.epoch += 1;
+            self.former_clients.insert(client_of(key).to_owned());
+        }
         let ended = if grant.holder == Holder::EtcdClient { &mut self.withdrawn } else { &mut self.revoked };
         ended.extend(grant.serials);
     }
@@ -280,6 +292,11 @@ impl AccessList {
         if self.epoch > before {
             self.revocation_epoch = self.epoch;
         }
+    }
+
+    /// Whether the person with this key, or the relation with this tag, has a grant or has had credentials.
+    pub fn knows(&self, client: &str) -> bool {
+        self.former_clients.contains(client) || self.grants.keys().any(|key| client_of(key) == client)
     }
 
     /// Whether the leader signs pairs for this kind of holder with the member CA or the client CA, at the end of its

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use etcd_charm_ports::tls::Certificate;
 
-use super::{handed, migration, requested_rotation, requests, trust, users};
+use super::{admission, handed, migration, requested_rotation, requests, trust, users};
 use crate::decide::delay::Delay;
 use crate::decide::rotation::who_does_not;
 use crate::relations::access::{AccessList, Authorities, Grant, Holder, successor};
@@ -50,6 +50,7 @@ pub fn current(w: &World) -> AccessList {
     requests::record(w, &mut access);
     end_earlier_grants(w, &mut access);
     requested_rotation::finish(w, &mut access);
+    admission::forget_ended_relations(w, &mut access);
     users::record(w, &mut access);
     // Juju discards a failed hook's databag writes, so this unit's record may have a higher epoch than the databag.
     access.epoch = access.epoch.max(w.host.tls.port_trust.record.epoch);
@@ -135,6 +136,9 @@ fn update_relations(w: &World, access: &mut AccessList) {
     }
     let (inherited, mut present) = (w.inherited_relations(), BTreeSet::new());
     for (one, holder) in w.related.iter().filter_map(|one| Some((one, handed::holder(one.endpoint)?))) {
+        if admission::why_not_relation(w, access, one).is_some() {
+            continue;
+        }
         let (tag, before) = (one.relation.tag(), access.grants.get(&one.relation.tag()));
         let names = [&one.common_name(), &one.application];
         let is_confined = w.options.as_ref().is_ok_and(|it| it.access.prefixes_of(names).is_some());

@@ -7,7 +7,7 @@ use etcd_charm_ports::etcd::{ROOT, Users};
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::tls::{self, Certificate};
 
-use super::{handed, trust, users};
+use super::{admission, handed, trust, users};
 use crate::reason::AccessTrouble;
 use crate::relations::access::{AccessList, EARLIER_SUFFIX, Grant, Holder, successor};
 use crate::relations::port_trust::Anchor;
@@ -116,19 +116,19 @@ fn client(w: &World, users: &Reading<Users>, key: &str, grant: &Grant) -> Listed
     Listed {
         handle: grant.handle(key),
         holder: grant.holder,
-        rights: if is_rejected { Rights::Metrics } else { rights(users, &user, grant) },
+        rights: if is_rejected { Rights::Metrics } else { rights(w, users, &user, grant) },
         user,
         certificate: handed.or_else(|| grant.leaf()),
     }
 }
 
-fn rights(users: &Reading<Users>, user: &str, grant: &Grant) -> Rights {
+fn rights(w: &World, users: &Reading<Users>, user: &str, grant: &Grant) -> Rights {
     let is_operators = users.known().is_some_and(|users| users.is_on && users::is_operators(users, user));
     if let Some((_, prefixes)) = &grant.confined
         && !is_operators
         && grant.name.strip_suffix(EARLIER_SUFFIX).unwrap_or(&grant.name) == user
     {
-        return Rights::Confined(confinement(users, user, grant, prefixes));
+        return Rights::Confined(confinement(w, users, user, grant, prefixes));
     }
     let Some(users) = users.known() else { return Rights::Unknown };
     if !users.is_on {
@@ -144,8 +144,17 @@ fn rights(users: &Reading<Users>, user: &str, grant: &Grant) -> Rights {
     }
 }
 
-fn confinement(users: &Reading<Users>, user: &str, grant: &Grant, prefixes: &BTreeSet<String>) -> String {
-    let keys = format!("only {}", joined(prefixes, " "));
+fn confinement(
+    w: &World,
+    users: &Reading<Users>,
+    user: &str,
+    grant: &Grant,
+    prefixes: &BTreeSet<String>,
+) -> String {
+    let mut keys = format!("only {}", joined(prefixes, " "));
+    if let Some(version) = admission::leaking_version(w) {
+        keys += &format!(" (but can watch all keys on etcd {version})");
+    }
     match users {
         _ if grant.holder == Holder::Proxy => {
             "not restricted (prefixes do not cover the peer port)".to_owned()

@@ -3,12 +3,13 @@
 use etcd_charm_ports::tls::{COMMON_NAME_CHARACTERS, Certificate};
 
 use super::expiry::DAYS_MAX;
-use super::{grants, requests, trust, users};
+use super::{admission, grants, requests, trust, users};
 use crate::relations::access::{AccessList, Grant, Holder};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, generation};
 use crate::world::World;
 
+const KEY_PREFIX: &str = "person ";
 const NOT_YET: &str =
     "the members do not trust the client CA yet; see juju status, and run this action again afterwards";
 
@@ -66,9 +67,22 @@ pub fn check_login(w: &World, name: &str, uses_password: bool) -> Result<(), Str
     }
 }
 
+/// Refuses a new name that the options restrict, if etcd would not enforce that. The charm restricts no password login.
+pub fn check_restriction(w: &World, name: &str, uses_password: bool) -> Result<(), String> {
+    match admission::why_not_person(w, name) {
+        Some(refusal) if !uses_password => Err(format!("name: {name} gets no credentials: {refusal}")),
+        _ => Ok(()),
+    }
+}
+
 /// The key of this person's grant in the access list.
-fn key(name: &str) -> String {
-    format!("person {name}")
+pub(super) fn key(name: &str) -> String {
+    format!("{KEY_PREFIX}{name}")
+}
+
+/// Whether this is the key of a person's grant.
+pub(super) fn is_key(key: &str) -> bool {
+    key.starts_with(KEY_PREFIX)
 }
 
 /// The access list with this certificate added to this person's grant. The grant's own `certificate` becomes the one

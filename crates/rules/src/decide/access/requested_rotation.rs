@@ -13,7 +13,7 @@ use super::{grants, listing, progress};
 use crate::decide::ca_waits::waiting;
 use crate::decide::certificates::ca_rotation;
 use crate::reason::{CaProgress, CaStep, CaWait};
-use crate::relations::access::{AccessList, Holder};
+use crate::relations::access::{AccessList, Grant, Holder};
 use crate::relations::port_trust::Anchor;
 use crate::relations::retired::{Retired, key_digest};
 use crate::world::World;
@@ -184,9 +184,10 @@ pub(super) fn finish(w: &World, access: &mut AccessList) {
     }
     let retired = std::mem::take(&mut access.retired);
     // The restarts have closed these clients' connections, so the epoch stays as it is.
-    access.grants.retain(|_, grant| {
-        grant.holder != Holder::Person || !grant.leaf().is_some_and(|leaf| retired.has_issued(&leaf))
-    });
+    let is_locked_out = |_: &String, grant: &mut Grant| {
+        grant.holder == Holder::Person && grant.leaf().is_some_and(|leaf| retired.has_issued(&leaf))
+    };
+    access.former_clients.extend(access.grants.extract_if(.., is_locked_out).map(|(key, _)| key));
 }
 
 /// The progress, for as long as the request is in the access list.

@@ -7,6 +7,7 @@ use etcd_charm_ports::etcd::ROOT;
 use etcd_charm_ports::times;
 use etcd_charm_ports::tls::{self, Certificate};
 
+use super::admission::{self, Refusal};
 use super::handed::knows_its_relations;
 use super::{trust, users};
 use crate::options::{ALL, OWN_KEYS, overlap};
@@ -36,6 +37,8 @@ enum Verdict {
     Granted(Box<Certificate>),
     /// The request is refused for this reason, and a grant that it has ends.
     Refused(String),
+    /// The request is the first of its relation, and etcd would not keep it to its prefix.
+    NotAdmitted(Refusal),
     /// The request cannot be decided now, and keeps the grant that it has; with the reason, if the operator has to
     /// know.
     Unknown(Option<String>),
@@ -120,8 +123,9 @@ fn why_prefix_is_refused(
 /// 3. The common name and the prefix are short and have no control characters.
 /// 4. The request has a grant already, or there is room for another.
 /// 5. The name is nobody else's, and the prefix is allowed.
-/// 6. Users and roles are on, and the operator has no user by that name.
-/// 7. The request is unchanged, or its relation has not used up its changes for this hour.
+/// 6. Every member's etcd enforces prefixes, or the relation has had a grant before.
+/// 7. Users and roles are on, and the operator has no user by that name.
+/// 8. The request is unchanged, or its relation has not used up its changes for this hour.
 ///
 /// The request stays undecided while the options, its secret or etcd's users are unknown, while users and roles are
 /// off, and while its change has to wait. Any other failed check refuses it.
@@ -161,6 +165,9 @@ fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> V
     let stays = is_same && before.is_some_and(|it| !it.is_allowed);
     if let Some(why) = why.or_else(|| why_prefix_is_refused(w, access_list, one, &wish.resource, stays)) {
         return Verdict::Refused(why);
+    }
+    if let Some(refusal) = admission::why_not_relation(w, access_list, one) {
+        return Verdict::NotAdmitted(refusal);
     }
     match w.etcd.users.known().filter(|users| users.is_on) {
         Some(known) if users::is_operators(known, &name) => {
@@ -212,7 +219,7 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
             match verdict(w, access_list, one, &wish) {
                 Verdict::Granted(leaf) => grant(w, access_list, &key, one, &wish, &leaf),
                 Verdict::Refused(_) => refused.extend([key.clone()]),
-                Verdict::Unknown(_) => {}
+                Verdict::NotAdmitted(_) | Verdict::Unknown(_) => {}
             }
             kept.insert(key);
         }
@@ -279,11 +286,19 @@ pub fn answerable(w: &World, access_list: &AccessList, one: &Related) -> Option<
     Some(answerable.map(|(key, wish)| (wish, key)).collect())
 }
 
+/// Why a request of this relation is not granted, if that is only because of etcd's version.
+pub(super) fn why_not_admitted(w: &World, access_list: &AccessList, one: &Related) -> Option<Refusal> {
+    wishes(one).ok()?.iter().find_map(|wish| match verdict(w, access_list, one, wish) {
+        Verdict::NotAdmitted(refusal) => Some(refusal),
+        _ => None,
+    })
+}
+
 /// On the leader: the first application whose requests are unreadable, refused or held up for a stated reason.
 pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<AccessTrouble> {
     relations(w).filter(|_| w.leads()).find_map(|one| {
         let why = |wish: Wish| match verdict(w, access_list, one, &wish) {
-            Verdict::Granted(_) => None,
+            Verdict::Granted(_) | Verdict::NotAdmitted(_) => None,
             Verdict::Refused(why) => Some(why),
             Verdict::Unknown(why) => why,
         };

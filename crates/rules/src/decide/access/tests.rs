@@ -1,5 +1,6 @@
 //! Single stories on the cluster of `rig::access`, whose oracle judges every step of them.
 
+mod admission;
 mod ca_change;
 mod ca_schedule;
 mod clients;
@@ -199,6 +200,7 @@ fn a_relation_of_the_python_charm_gets_time_to_load_the_pair_that_confines_it() 
 #[test]
 fn a_renewed_certificate_of_a_consumer_leaves_the_one_before_its_time() {
     let mut cluster = Cluster::own(3);
+    cluster.upgrade();
     cluster.relate("shop");
     cluster.set("client_access", "by_role");
     cluster.renew();
@@ -262,6 +264,7 @@ fn listed(w: &World, application: &str) -> String {
 #[test]
 fn a_client_is_listed_as_confined_only_if_it_is() {
     let mut cluster = Cluster::own(1);
+    cluster.upgrade();
     cluster.relate("calico");
     cluster.relate("proxy");
     cluster.configure("client_access", "by_role");

@@ -55,6 +55,11 @@ pub(super) fn is_operators(users: &Users, name: &str) -> bool {
         && !users.roles.contains_key(&format!("{ADDING}{name}"))
 }
 
+/// Whether the charm manages etcd's users.
+pub(super) fn are_managed(users: &Users) -> bool {
+    users.roles.contains_key(MARK)
+}
+
 /// Whether etcd lets the client with this name use no keys beyond these prefixes.
 pub(super) fn confines(users: &Users, name: &str, prefixes: &BTreeSet<String>) -> bool {
     let is_refused = !users.users.contains_key(name);
@@ -72,9 +77,7 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
         // With users and roles off, a single certificate could do everything.
         false if trust::has_no_singles(w) => vec![changes_to_take_back(access_list, users)],
         // Until they are turned off, a client without a user could do nothing.
-        false if users.is_on && users.roles.contains_key(MARK) => {
-            changes_per_user(access, access_list, users)
-        }
+        false if users.is_on && are_managed(users) => changes_per_user(access, access_list, users),
         false => Vec::new(),
     };
     let changes: Vec<_> = changes.into_iter().filter(|some| !some.is_empty()).collect();
@@ -93,7 +96,7 @@ pub fn changes_for_restored(
 ) -> Result<Option<impl Fn(&Users) -> Vec<Vec<UserChange>>>, String> {
     let access_list = &w.peers.access;
     let is_enforced = access_list.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
-    let has_users = w.etcd.users.known().is_some_and(|users| users.roles.contains_key(MARK));
+    let has_users = w.etcd.users.known().is_some_and(are_managed);
     match &w.options {
         Ok(Options { access, .. }) => {
             let enforces = access.by_role || is_enforced;
@@ -115,7 +118,7 @@ pub fn changes_for_restored(
 
 /// Data from a time with `by_role` refuses later clients until a hook has turned its users and roles off.
 fn changes_to_admit(access: &Access, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
-    if !users.roles.contains_key(MARK) {
+    if !are_managed(users) {
         return Vec::new();
     }
     let mut all = changes_per_user(access, access_list, users);

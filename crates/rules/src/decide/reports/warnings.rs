@@ -41,6 +41,7 @@ const CHECKS: &[Check] = &[
     Check::MachineSign { sign: notices::is_reported, warning: notices::lower_retention },
     Check::Full(notices::store_removed),
     Check::Full(backups::encryption::note),
+    Check::Full(access::admission::refused),
     Check::Full(access::note),
     Check::Full(access::progress::note),
     Check::MachineSign {
@@ -65,6 +66,7 @@ const CHECKS: &[Check] = &[
     Check::FullList(unread_relations),
     // These warnings can last for months, and must not hide a new one.
     Check::Full(access::migration::note),
+    Check::Full(access::admission::leak),
     Check::Full(ca_schedule::note),
     Check::Full(untested_version),
     Check::Machine(kept::note),

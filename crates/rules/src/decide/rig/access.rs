@@ -62,6 +62,8 @@ pub(crate) enum Op {
     /// Years pass, so that the member CA and the client CA are due.
     Age,
     RotateCa,
+    /// The members get an etcd that enforces prefixes.
+    Upgrade,
 }
 
 fn ops() -> impl Strategy<Value = Op> {
@@ -95,6 +97,7 @@ fn ops() -> impl Strategy<Value = Op> {
         1 => Just(Op::ChangeServerCa),
         1 => Just(Op::Age),
         3 => Just(Op::RotateCa),
+        3 => Just(Op::Upgrade),
     ]
 }
 
@@ -139,17 +142,22 @@ fn happen(cluster: &mut Cluster, op: Op) {
         Op::ChangeServerCa => cluster.change_server_ca(),
         Op::Age => cluster.age(),
         Op::RotateCa => cluster.rotate_ca(),
+        Op::Upgrade => cluster.upgrade(),
     }
     cluster.judge();
 }
 
-/// Clusters of one and of three units: right after the refresh, and with `by_role` and all kinds of clients.
+/// Clusters of one and of three units: right after the refresh, and with `by_role` and all kinds of clients. All
+/// run etcd 3.4, on which only an earlier release would have admitted those clients.
 static STARTS: LazyLock<Vec<Cluster>> = LazyLock::new(|| {
     let confined = |units| {
         let mut cluster = Cluster::inherited(units);
+        cluster.upgrade();
         let ops =
             [Op::Prefixes(PREFIXES[1]), Op::Relate(1), Op::Relate(3), Op::Settle, Op::Pack(0), Op::Settle];
         ops.into_iter().for_each(|op| happen(&mut cluster, op));
+        cluster.install("3.4.23");
+        cluster.settle();
         cluster
     };
     vec![Cluster::inherited(1), Cluster::inherited(3), confined(1), confined(3)]
@@ -165,6 +173,8 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
     cluster.judge_users();
     cluster.judge_revoked_watches();
     cluster.is_stuck = false;
+    cluster.settle();
+    cluster.upgrade_if_advised();
     cluster.settle();
     cluster.judge_end();
     cluster.fault.map_or(Ok(()), Err)
@@ -223,13 +233,14 @@ fn sequences_that_have_found_a_fault_pass() {
     ];
     for (start, ops) in all {
         assert_eq!(play(start, ops), Ok(()), "{ops:?}");
+        assert_eq!(play(start, &[&[Upgrade], ops].concat()), Ok(()), "after an upgrade: {ops:?}");
     }
 }
 
 #[test]
 fn a_client_stays_restricted_if_the_secret_is_lost_after_a_failed_hook() {
     use Op::*;
-    let restricted = [LoseSecret, Advance(0), Pack(0), Prefixes(PREFIXES[3]), Hook(0), Pass(600)];
+    let restricted = [Upgrade, LoseSecret, Advance(0), Pack(0), Prefixes(PREFIXES[3]), Hook(0), Pass(600)];
     assert_eq!(play(2, &[&restricted[..], &[Discard(0), LoseSecret]].concat()), Ok(()));
 }
 

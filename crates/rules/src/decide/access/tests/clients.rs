@@ -12,6 +12,7 @@ use crate::world::Heard;
 /// The leader of a cluster with `by_role`, in which etcd has these users.
 fn by_role(all: &[(&str, &[&str])]) -> World {
     let mut cluster = Cluster::own(1);
+    cluster.upgrade();
     cluster.unrelate("k8s");
     cluster.wait(0);
     let mut w = cluster.world(0).clone();

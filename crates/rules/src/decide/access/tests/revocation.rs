@@ -56,6 +56,7 @@ fn a_revocation_that_has_had_its_restart_causes_no_reset_later() {
 #[test]
 fn the_end_of_a_renewed_certificate_is_no_revocation() {
     let mut cluster = Cluster::own(3);
+    cluster.upgrade();
     cluster.relate("shop");
     cluster.set("client_access", "by_role");
     cluster.renew();

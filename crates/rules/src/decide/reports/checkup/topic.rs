@@ -64,7 +64,7 @@ impl Topic {
             }
             Backups { .. } | BackupsPaused { .. } | WritesLost { .. } => Topic::BackupsTaken,
             RequestRejected { .. } | Monitor { .. } => Topic::Monitoring,
-            PlainHttp | Access { .. } => Topic::ClientPort,
+            PlainHttp | Access { .. } | NotAdmitted { .. } | PrefixesLeak { .. } => Topic::ClientPort,
             ClientSwitchComing { .. } | ServerCaDropComing { .. } => Topic::ClientPort,
             NoAutoCompaction => Topic::Compaction,
             Untested { .. } => Topic::Etcd,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use etcd_charm_ports::etcd::{UserChange, Users};
+use etcd_charm_ports::etcd::{MemberStatus, UserChange, Users};
 use etcd_charm_ports::juju::{Databag, RelationId};
 use etcd_charm_ports::tls::{self, Certificate, Validity};
 use serde_json::{Map, Value};
@@ -192,8 +192,9 @@ impl Cluster {
                 .health
                 .insert(member.id, if *is_up { Health::Healthy } else { Health::Unhealthy("down".into()) });
         }
+        let running = MemberStatus { version: w.installed_version().unwrap(), ..status(&three()[at]) };
         (w.etcd.own_server, w.host.server.service) = match are_up[at] {
-            true => (OwnServer::Answering(Box::new(status(&three()[at]))), Service::Running),
+            true => (OwnServer::Answering(Box::new(running)), Service::Running),
             false => (OwnServer::Down, Service::Stopped),
         };
         let asks = w.leads() && w.host.tls.port_trust.files_are_used();

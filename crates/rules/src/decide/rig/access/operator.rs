@@ -1,5 +1,6 @@
 //! What operators and consumers do, and what happens to them.
 
+use etcd_charm_ports::host::Installed;
 use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::tls::Certificate;
 use serde_json::json;
@@ -7,10 +8,11 @@ use serde_json::json;
 use super::client::{Client, Kind};
 use super::cluster::{Cluster, offers, server_ca, signed};
 use super::steps::write;
-use crate::decide::access::{people, users};
+use crate::decide::access::{admission, people, users};
 use crate::issuing;
 use crate::options::Options;
 use crate::relations::access::AccessList;
+use crate::world::Reading;
 
 /// Each with its endpoint. `shop` behaves well, and `rogue` sends anything.
 pub(super) const APPLICATIONS: [(&str, &str); 5] =
@@ -163,6 +165,9 @@ impl Cluster {
         self.await_leader();
         let w = self.world(self.leader);
         let Ok((ca, until_s)) = people::signing_ca_and_expiry(w, name, 1000) else { return };
+        if people::check_restriction(w, name, false).is_err() {
+            return;
+        }
         let pem = issuing::client(&ca, name, Some(until_s)).unwrap().certificate;
         let access = people::with_certificate(w, name, &pem);
         write(&mut self.application, access.write());
@@ -230,6 +235,27 @@ impl Cluster {
         self.clients.iter_mut().for_each(|client| client.watches = Default::default());
         self.judge_rights();
         self.hook(self.leader);
+    }
+
+    /// Every unit gets this version of etcd, and publishes it.
+    pub fn install(&mut self, version: &str) {
+        for unit in &mut self.units {
+            let snap = Installed { revision: "x1".into(), version: version.into() };
+            unit.world.host.software.snap = Reading::Known(Some(snap));
+            unit.world.peers.own.insert("etcd-version".to_owned(), version.to_owned());
+        }
+    }
+
+    /// Installs the oldest etcd that enforces prefixes.
+    pub fn upgrade(&mut self) {
+        self.install("3.5.33");
+    }
+
+    /// Upgrades etcd if the leader's status names that as the way to admit a client.
+    pub fn upgrade_if_advised(&mut self) {
+        if admission::refused(self.world(self.leader)).is_some() {
+            self.upgrade();
+        }
     }
 
     pub fn change_server_ca(&mut self) {

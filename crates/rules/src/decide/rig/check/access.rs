@@ -4,7 +4,7 @@ use etcd_charm_ports::etcd::UserChange;
 use etcd_charm_ports::tls::Bundle;
 
 use super::verdict::{Verdict, demand};
-use crate::relations::access::{AccessList, Holder};
+use crate::relations::access::{AccessList, Grant, Holder};
 use crate::relations::port_trust::Anchor;
 use crate::step::LastStep;
 use crate::world::{PortTrustChange, World};
@@ -73,10 +73,23 @@ pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
     })
 }
 
+/// etcd 3.4 never enforces prefixes, so a restricted relation gets no first certificate there.
+fn check_admission(w: &World, key: &str, grant: &Grant) -> Verdict {
+    let is_old = w.own_status().is_some_and(|own| (own.version.major, own.version.minor) == (3, 4));
+    let entry = w.options.as_ref().ok().and_then(|options| options.access.prefixes.get(&grant.owner));
+    let is_restricted = grant.holder == Holder::Db && entry.is_some_and(|prefixes| !prefixes.contains("*"));
+    let has_pair =
+        w.related.iter().any(|one| one.relation.tag() == key && one.published.contains_key("client_cert"));
+    let before = &w.peers.access;
+    let is_known = before.grants.contains_key(key) || before.former_clients.contains(key) || has_pair;
+    demand(!is_old || !is_restricted || is_known, "a new restricted client could watch all keys")
+}
+
 pub(super) fn check_last(w: &World, access: &AccessList, step: &LastStep) -> Verdict {
     demand(w.leads(), "only the leader signs and writes secrets")?;
     match step {
         LastStep::Sign { grant, name, ca } => {
+            check_admission(w, grant, &access.grants[grant])?;
             let (grant, own) = (&access.grants[grant], access.authorities.as_ref());
             demand(*name == grant.name && name != "root", "this would be somebody else's user")?;
             let keeps_its_key = matches!(grant.holder, Holder::EtcdClient | Holder::Person | Holder::Unit);
