@@ -311,7 +311,8 @@ verify-backup:
 package-client-credentials:
   description: |
     Package the credentials that an external client needs (a key, a certificate, the CA, and a README with commands to
-    copy) as /home/ubuntu/etcd_credentials.tar.gz, readable only by its owner.
+    copy) as /home/ubuntu/etcd_credentials.tar.gz, readable only by its owner. The action first removes the previous
+    archive, so a failure leaves none.
   params:
     name:
       type: string

@@ -134,6 +134,9 @@ impl Action {
     }
 
     async fn perform(self, call: Call<'_>) -> Result<Report> {
+        if matches!(self, Action::PackageClientCredentials(_)) {
+            package_credentials::remove_previous_archive()?;
+        }
         if self.follows() != Follows::Nothing {
             remembered::forget()?;
         }

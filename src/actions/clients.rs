@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Error, Result};
 use etcd_charm_ports::etcd::Users;
 use etcd_charm_ports::juju::Tools;
-use etcd_charm_ports::{times, tls};
+use etcd_charm_ports::times;
 use etcd_charm_rules::decide::access::listing::{self, Listed};
 use etcd_charm_rules::decide::access::people;
 use etcd_charm_rules::decide::ca_schedule;
@@ -69,8 +69,9 @@ fn earliest_expiry(world: &World, clients: &[Listed]) -> Results {
 fn line(world: &World, client: Listed) -> String {
     let Listed { handle, holder, user, rights, certificate } = client;
     let end = certificate.map(|leaf| {
-        let word = if leaf.not_after_s < tls::seconds(world.now_s) { "expired" } else { "until" };
-        format!(", {word} {}", times::day(ca_schedule::admitted_until(world, &leaf, holder).at_s))
+        let end_s = ca_schedule::admitted_until(world, &leaf, holder).at_s;
+        let word = if end_s < world.now_s { "expired" } else { "until" };
+        format!(", {word} {}", times::day(end_s))
     });
     let user = if handle == user { String::new() } else { format!(", as the user {user}") };
     format!("{handle}: {holder}, {rights}{}{user}", end.unwrap_or_default())

@@ -4,6 +4,7 @@
 use anyhow::{Context as _, Error, Result, bail};
 use etcd_charm_backups::snapshot::archive;
 use etcd_charm_ports::digest::{hex, sha256};
+use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::times;
 use etcd_charm_rules::decide::access::people;
@@ -37,6 +38,12 @@ impl Default for Parameters {
     fn default() -> Parameters {
         Parameters { name: String::new(), days: 365.into(), password_login: false }
     }
+}
+
+/// Comes before anything that can fail. `juju run` exits with 0 after a failed action, so a script would otherwise hand
+/// out the previous archive, with somebody else's key.
+pub(super) fn remove_previous_archive() -> Result<()> {
+    files::remove_if_exists(ARCHIVE).with_context(|| format!("cannot remove the previous {ARCHIVE}"))
 }
 
 pub(super) async fn run(call: Call<'_>, observed: Observed, given: &Parameters) -> Result<Report> {

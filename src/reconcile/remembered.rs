@@ -131,7 +131,9 @@ impl Hook {
         if !wrong.is_empty() {
             bail!("{}", wrong.join("; "));
         }
-        if answers == Answers::default() {
+        // Without an earlier note, a failed hook may be waiting. If the operator skips it, nothing announces its change.
+        let may_precede_skipped_hook = context.is_exec && self.earlier.is_none();
+        if answers == Answers::default() || may_precede_skipped_hook {
             return Ok(());
         }
         let run = FullRun::ending(context, &self.tools);
@@ -237,6 +239,16 @@ mod tests {
         unit.hook("3.6.0", 1000).await;
         drop(unit.begin("3.6.0", 1001));
         assert_eq!(unit.hook("3.6.0", 1002).await, 1);
+    }
+
+    #[tokio::test]
+    async fn an_exec_after_a_failed_hook_leaves_nothing() {
+        let unit = Unit::new();
+        drop(unit.begin("3.6.0", 1000));
+        let exec = unit.begin("3.6.0", 1001);
+        exec.tools.config().await.unwrap();
+        exec.keep(&Context { is_exec: true, ..context(&unit.charm(), "3.6.0", false) }).unwrap();
+        assert!(!unit.note().exists());
     }
 
     #[tokio::test]

@@ -106,6 +106,10 @@ fn access_ends(model: &Model, has_requests: bool) {
     assert!(
         model.failing_action("etcd/1", &["revoke-client", "name=revoked"]).starts_with("only the leader")
     );
+    let archive = "ls /home/ubuntu/etcd_credentials.tar.gz 2>/dev/null || true";
+    assert_ne!(model.shell("etcd/0", archive), "");
+    model.failing_action("etcd/0", &["package-client-credentials", "name=root"]);
+    assert_eq!(model.shell("etcd/0", archive), "", "a failure has left somebody else's key");
     model.run_action("etcd/0", &["revoke-client", "name=revoked"]);
     model.run_action("etcd/0", &["revoke-client", "name=revoked-login"]);
     model.remove_relation("removed", "etcd");

@@ -88,6 +88,8 @@ pub struct Context {
     pub hook: String,
     /// The name of one of the charm's actions. The action as which Juju runs `juju exec` does not count.
     pub action_name: Option<String>,
+    /// An operator runs this program with `juju exec`, so it is none of the hooks that Juju has queued.
+    pub is_exec: bool,
     /// In relation hooks.
     pub relation: Option<RelationContext>,
     /// In `secret-remove`: the id of a secret, and its revision that nobody reads any more.
@@ -136,6 +138,7 @@ impl Context {
                 .into(),
             hook,
             action_name,
+            is_exec: var("JUJU_ACTION_NAME").is_some_and(|name| EXEC_ACTIONS.contains(&name.as_str())),
             relation: relation(&var)?,
             model_uuid: var("JUJU_MODEL_UUID"),
             model_name: var("JUJU_MODEL_NAME"),

@@ -91,11 +91,24 @@ pub fn admitted_until(w: &World, leaf: &Certificate, holder: Holder) -> End {
     }
     if generation(leaf).is_none() {
         let drop = migration::drop_s(w).map(|at_s| End { at_s, cause: Cause::ServerCaDrop });
-        return drop.into_iter().fold(own, End::min);
+        return drop.into_iter().chain(end_of_server_ca(w, leaf)).fold(own, End::min);
     }
     let Some(change) = client_ca_change(w) else { return own };
     let is_current = w.peers.access.authorities.as_ref().is_some_and(|cas| cas.anchor().has_issued(leaf));
     own.min(if is_current { change } else { End { at_s: w.now_s, ..change } })
+}
+
+/// When the server CA that has issued this certificate expires, or an intermediate CA if that is earlier.
+fn end_of_server_ca(w: &World, leaf: &Certificate) -> Option<End> {
+    let trusted = &w.host.tls.certificates.as_ref()?.trusted;
+    let pairs = w.peers.authority.consumers.values().chain(w.host.shared_pair());
+    let mut chains = pairs.map(|pair| pair.certificate.clone());
+    let chain =
+        chains.find(|pem| Certificate::leaf(pem).as_ref() == Some(leaf)).unwrap_or_else(|| leaf.to_pem());
+    let intermediates = Certificate::parse_chain(&chain).ok()?.into_iter().skip(1).map(|ca| ca.not_after_s);
+    // A renewed CA can have the key of its predecessor, and then the later one counts.
+    let root_s = tls::issuers(&chain, trusted).certificates().iter().map(|ca| ca.not_after_s).max();
+    Some(End::new(intermediates.chain(root_s).min()?, Cause::ServerCaLifetime))
 }
 
 /// Until when this certificate (PEM) works together with a copy of this unit's `ca.crt`; `None` if one of them cannot

@@ -98,7 +98,7 @@ pub struct UnitPortTrust {
     /// `rotate-ca` has yet to replace the unit's server key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keeps_old_server_key: bool,
-    /// The ports at which the server trusts the server CA only until that restart.
+    /// The server CA and the single certificates that the server trusts only until that restart.
     pub dropping: Trust,
     /// What all members must trust for the sake of this unit or its clients.
     pub needed: Trust,

@@ -128,7 +128,7 @@ fn why_prefix_is_refused(
 /// 8. The request is unchanged, or its relation has not used up its changes for this hour.
 ///
 /// The request stays undecided while the options, its secret or etcd's users are unknown, while users and roles are
-/// off, and while its change has to wait. Any other failed check refuses it.
+/// off, while a member may trust the previous holder of its name, and while its change has to wait. Any other failed check refuses it.
 fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> Verdict {
     let Ok(options) = &w.options else { return Verdict::Unknown(None) };
     if !options.access.by_role {
@@ -168,6 +168,10 @@ fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> V
     }
     if let Some(refusal) = admission::why_not_relation(w, access_list, one) {
         return Verdict::NotAdmitted(refusal);
+    }
+    if before.is_none_or(|it| it.name != name) && trust::may_trust_namesake(w, &leaf) {
+        let why = format!("waiting until every member has dropped the previous certificate for {name:?}");
+        return Verdict::Unknown(Some(why));
     }
     match w.etcd.users.known().filter(|users| users.is_on) {
         Some(known) if users::is_operators(known, &name) => {

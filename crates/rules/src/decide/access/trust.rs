@@ -61,15 +61,35 @@ pub(crate) fn has_no_singles(w: &World) -> bool {
     here && who_does_not(w, |peer| has_dropped(&peer.port_trust)).is_none()
 }
 
-/// The ports at which this unit's running server still trusts the server CA, although its files no longer do.
+/// The server CA and the single certificates that this unit's running server still trusts, although its files no longer do.
 pub(super) fn dropping(w: &World) -> Trust {
+    let port_trust = &w.host.tls.port_trust;
+    if w.host.server.restart_due.is_none()
+        || w.host.server.service.is_stopped()
+        || !port_trust.files_are_used()
+    {
+        return Trust::new();
+    }
     let before = UnitPortTrust::read(&w.peers.own);
-    let is_loaded = |port: &Anchor| before.trusted.contains(port) || before.dropping.contains(port);
-    let is_due = w.host.server.restart_due.is_some() && !w.host.server.service.is_stopped();
-    Anchor::SERVER_CA
-        .into_iter()
-        .filter(|port| is_due && is_loaded(port) && !w.host.tls.port_trust.admits(port))
-        .collect()
+    let loaded = &before.trusted | &before.dropping;
+    let mut dropping = &loaded - &port_trust.record.trust;
+    dropping.retain(|anchor| anchor.generation().is_none());
+    dropping
+}
+
+/// Whether a member may still trust another single certificate with this certificate's common name, or have a connection
+/// that was made with one. etcd would take its holder for the same user.
+pub(super) fn may_trust_namesake(w: &World, leaf: &Certificate) -> bool {
+    let is_namesake = |anchor: &Anchor| {
+        let Anchor::Single(pem) = anchor else { return false };
+        Certificate::leaf(pem).is_some_and(|other| other.common_name == leaf.common_name && other != *leaf)
+    };
+    let may_trust = |peer: &Peer| {
+        let is_unknown = peer.unread.is_some() && !w.peers.access.withdrawn.is_empty();
+        is_unknown || peer.port_trust.trusted.iter().chain(&peer.port_trust.dropping).any(is_namesake)
+    };
+    w.host.tls.port_trust.record.trust.iter().chain(&dropping(w)).any(is_namesake)
+        || w.peers.existing().any(|(_, peer)| may_trust(peer))
 }
 
 /// Whether the server CA is out of use at this port: no member trusts it there, and no unit needs it to be trusted. A

@@ -184,7 +184,9 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
 fn sequences_that_have_found_a_fault_pass() {
     use Op::*;
     let confine = Prefixes(PREFIXES[3]);
-    let all: [(usize, &[Op]); 19] = [
+    let all: [(usize, &[Op]); 21] = [
+        (3, &[Unrelate(3), Send(Wish::Of("shop", "/rogue/")), Advance(0), Pack(0), Advance(0)]),
+        (3, &[Unrelate(3), Send(Wish::Of("shop", "/rogue/")), Restore, Advance(0)]),
         (3, &[Stop(1), Revoke(3)]),
         (
             2,

@@ -1,6 +1,6 @@
 //! The dates that the charm prints, held against what the cluster does when they come.
 
-use etcd_charm_ports::tls::Bundle;
+use etcd_charm_ports::tls::{self, Bundle};
 
 use super::*;
 use crate::decide::ca_schedule::{Cause, End, admitted_until, note, note_changes_s, packed_until};
@@ -71,4 +71,17 @@ fn an_archive_that_a_change_under_way_will_break_is_promised_no_time() {
     assert_eq!(shared_until(cluster.world(0)), at_once, "its pair is from the old CA");
     cluster.wait(600);
     assert_eq!(shared_until(cluster.world(0)).cause, Cause::ServerCaDrop);
+}
+
+#[test]
+fn a_certificate_from_the_server_ca_ends_with_that_ca() {
+    let mut cluster = Cluster::inherited(1);
+    cluster.set("client_authority", "relation");
+    let mut w = cluster.world(0).clone();
+    let ends_s = w.now_s + DAY_S;
+    let validity = tls::Validity { not_before_s: 0, not_after_s: tls::seconds(ends_s) };
+    let ca = tls::Authority::create("short-lived", validity).unwrap();
+    w.host.tls.certificates.as_mut().unwrap().trusted = Bundle::parse(&ca.certificate_pem).unwrap();
+    let leaf = Certificate::leaf(&signed(&ca, "client", &[]).certificate).unwrap();
+    assert_eq!(admitted_until(&w, &leaf, Holder::Db), End { at_s: ends_s, cause: Cause::ServerCaLifetime });
 }

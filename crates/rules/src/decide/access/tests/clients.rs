@@ -364,3 +364,32 @@ fn a_client_that_an_operators_users_lock_out_is_reported_with_the_command() {
     assert!(reported(&[(&user, &[])]).unwrap().ends_with(&format!("bash -lc '{grant}'")));
     assert_eq!(reported(&[(&user, &["reader"])]), None);
 }
+
+#[test]
+fn a_namesake_waits_until_every_member_has_restarted_without_the_previous_certificate() {
+    let mut cluster = Cluster::own(3);
+    cluster.upgrade();
+    cluster.relate("shop");
+    cluster.set("client_access", "by_role");
+    cluster.stop(2);
+    cluster.unrelate("shop");
+    cluster.wait(0);
+    cluster.relate("shop");
+    cluster.wait(0);
+    let is_granted = |it: &mut Cluster| it.world(0).peers.access.grants.contains_key("etcd-client-3/a");
+    assert!(!is_granted(&mut cluster));
+    cluster.is_stuck = false;
+    cluster.wait(0);
+    assert!(is_granted(&mut cluster));
+}
+
+#[test]
+fn a_full_check_looks_for_the_secrets_of_requests_that_full_access_has_ended() {
+    let looks = |mut w: World| {
+        w.event = crate::event::Event::UpdateStatus;
+        let steps = crate::decide::access::last_steps::all(&w, &grants::current(&w));
+        steps.iter().any(|step| matches!(step, crate::step::LastStep::RemoveSecretsExcept(_)))
+    };
+    assert!(looks(back_to_full()));
+    assert!(!looks(Cluster::own(1).world(0).clone()));
+}
