@@ -184,7 +184,7 @@ fn clusters_stay_apart_in_a_shared_prometheus(queries: &[String]) {
 
 fn the_metrics_of_the_charm_and_the_log_are_there(model: &Model) {
     let own = model.shell("first/0", "cat /var/lib/prometheus/scraped-*:2383");
-    assert_eq!(own.matches("\netcd_charm_backups_configured 0\n").count(), 2, "{own}");
+    assert_eq!(own.matches("\netcd_charm_backups_configured 1\n").count(), 2, "{own}");
     let stranger = "curl -sk --noproxy '*' https://127.0.0.1:2383/metrics || echo refused";
     assert_eq!(model.shell("etcd/0", stranger), "refused\n");
     let journal = "journalctl -u snap.etcd.etcd -o cat | cmp - /var/log/etcd-charm/etcd.log || true";
