@@ -6,7 +6,7 @@ pub(super) mod list;
 
 use std::path::Path;
 
-use anyhow::{Context as _, Error, Result, ensure};
+use anyhow::{Context as _, Error, Result, anyhow, ensure};
 use etcd_charm_backups::backup::drill;
 use etcd_charm_backups::backup::full::{Shortcuts, Taker};
 use etcd_charm_backups::format::codec::Keys;
@@ -72,7 +72,8 @@ impl Opened<'_> {
 
     /// Connects to this unit's member.
     pub async fn client(&self) -> Result<Client> {
-        member::connect(Path::new(COMMON), self.settings.cluster).await
+        let connected = member::connect(Path::new(COMMON), self.settings.cluster).await;
+        connected.map_err(|error| anyhow!("{error:#}; run the health action here, or use another unit"))
     }
 
     fn taker<'a>(

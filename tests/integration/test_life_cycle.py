@@ -192,7 +192,8 @@ def test_members_upgrade_to_a_release_of_the_next_version(juju, client, tmp_path
 
 def test_a_refresh_restarts_no_member(juju, client, charm, tmp_path):
     def processes():
-        return {unit: juju.exec("pgrep -x etcd", unit=unit).stdout for unit in juju.status().apps["etcd"].units}
+        command = "systemctl show -p MainPID --value snap.etcd.etcd"
+        return {unit: juju.exec(command, unit=unit).stdout for unit in juju.status().apps["etcd"].units}
 
     def has_new_charm(unit):
         return juju.exec("test -e refreshed && echo yes || true", unit=unit).stdout == "yes\n"

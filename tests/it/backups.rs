@@ -7,7 +7,7 @@ mod format_1;
 mod key_file;
 pub mod scheduled;
 mod single_keys;
-mod truth;
+pub mod truth;
 mod verdict;
 mod way_back;
 mod without_juju;

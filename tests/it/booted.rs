@@ -6,7 +6,7 @@ mod planned_stops;
 mod sandboxes;
 
 use crate::OLD;
-use crate::sim::{Kind, Model, Writer, given, wait_until};
+use crate::sim::{Kind, Model, SERVER_PID, Writer, given, wait_until};
 use crate::sources::{bring, deploy, folder, options, pid, release, set};
 
 const BOOTED: Kind = Kind { juju: "3.6", channel: OLD.channel, machines: Some("full") };
@@ -79,7 +79,9 @@ fn assert_etcdctl_saves_where_it_says(model: &Model) {
 }
 
 fn assert_etcd_has_priority(model: &Model) {
-    let has = "cd /proc/$(pgrep -x etcd) && echo $(cut -d' ' -f19 stat) $(cat oom_score_adj) $(ionice -p $(pgrep -x etcd))";
+    let has = &format!(
+        "cd /proc/{SERVER_PID} && echo $(cut -d' ' -f19 stat) $(cat oom_score_adj) $(ionice -p {SERVER_PID})"
+    );
     // Without CAP_SYS_RESOURCE nobody gets protection from the out-of-memory killer.
     let allowed = model.shell("etcd/0", "echo -999 >/proc/self/oom_score_adj; cat /proc/self/oom_score_adj");
     assert_eq!(model.shell("etcd/0", has), format!("-10 {} best-effort: prio 0\n", allowed.trim()));

@@ -191,7 +191,9 @@ fn costs(model: &Model, word: &str) -> [(&'static str, Runs); 4] {
 /// A cluster with workers on `db`, in which etcd/2 is off and the others have a restart due.
 fn outage_with_a_restart_due() -> Model {
     let model = Model::new(PRESENT);
-    model.deploy_etcd_with(3, &["--config", "certificate_authority=internal"]);
+    // The test counts connections, and the backup service opens its own.
+    let options = ["--config", "certificate_authority=internal", "--config", "backup_directory=none"];
+    model.deploy_etcd_with(3, &options);
     model.settle(3);
     model.make_consumer("worker");
     model.make_leader("etcd/0").wait_all_idle();

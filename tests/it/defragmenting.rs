@@ -5,7 +5,7 @@ use std::process::Child;
 use serde_json::Value;
 
 use crate::network::address;
-use crate::sim::{Model, wait_until};
+use crate::sim::{Model, SERVER_PID, wait_until};
 use crate::snapshots::fill;
 
 pub const RESTART: [&str; 2] = ["restart", "defrag=true"];
@@ -121,7 +121,7 @@ struct Tracer<'a> {
 impl<'a> Tracer<'a> {
     fn attach(model: &'a Model, unit: &'a str, calls: &str, delay: &str) -> Tracer<'a> {
         let trace = format!(
-            "strace -f -o /run/held -p $(pgrep -x etcd) -e trace={calls} \
+            "strace -f -o /run/held -p {SERVER_PID} -e trace={calls} \
              -e inject={calls}:delay_enter={delay} 2>/run/tracer & \
              within '[ -e /run/release ]'; kill -9 $!; rm /run/release /run/held /run/tracer"
         );

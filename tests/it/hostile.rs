@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::PRESENT;
+use crate::backups::truth::await_health;
 use crate::sim::{Model, assert_at_most};
 
 /// Maximum time for an answer.
@@ -39,7 +40,7 @@ const NO_PACKAGE: End = Failed("the Debian etcd package is not installed on this
 const NO_SNAPSHOT: End =
     Failed("no snapshot is attached, or the file is empty: run juju attach-resource etcd snapshot=FILE.gz, ");
 const NO_STORE: End = Failed(
-    "this unit has no backup store; relate s3-credentials or azure-storage-credentials, or set backup_directory",
+    "this unit has no backup store; relate s3-credentials or azure-storage-credentials, or turn on the built-in store: ",
 );
 const NO_CLIENT: End = Failed("name: there is no client \"nobody\"; ");
 const NOT_LOST: End =
@@ -102,6 +103,8 @@ const NOTHING_INSTALLED: Rows = &[
     (&["debug"], Well),
 ];
 
+const NO_MEMBER: End = Failed("cannot reach a working member: cannot reach https://127.0.0.1:2379: ");
+
 const STOPPED: Rows = &[
     (&["health"], Failed("etcd is not running on this unit; to start it: juju run etcd/0 restart")),
     (&["snapshot"], NOT_RUNNING),
@@ -110,14 +113,14 @@ const STOPPED: Rows = &[
         Failed("keys-version: v2 cannot be saved: etcd is not running on this unit; "),
     ),
     (&["restore"], NO_SNAPSHOT),
-    (&["create-backup"], NO_STORE),
-    (&["list-backups"], NO_STORE),
+    (&["create-backup"], NO_MEMBER),
+    (&["list-backups"], Well),
     (&["list-clients"], Well),
     (&["revoke-client", "name=nobody"], NO_CLIENT),
     (&["rotate-ca"], Well),
-    (&["verify-backup"], NO_STORE),
-    (&["list-changes"], NO_STORE),
-    (&["restore-keys", "prefix=/a/", "revision=2"], NO_STORE),
+    (&["verify-backup"], NO_MEMBER),
+    (&["list-changes"], Well),
+    (&["restore-keys", "prefix=/a/", "revision=2"], NO_MEMBER),
     (&["checkup"], Well),
     (&["cis-benchmark"], NOT_RUNNING),
     (&["package-client-credentials"], NOT_RUNNING),
@@ -166,14 +169,14 @@ const DISK_FULL: Rows = &[
     ),
     (&["snapshot", "keys-version=v2"], V2_OFF),
     (&["restore"], NO_SNAPSHOT),
-    (&["create-backup"], NO_STORE),
-    (&["list-backups"], NO_STORE),
+    (&["create-backup"], Failed("434 MiB are needed in /var/lib/etcd-charm/backups/work/action, ")),
+    (&["list-backups"], Well),
     (&["list-clients"], Well),
     (&["revoke-client", "name=nobody"], NO_CLIENT),
     (&["rotate-ca"], Well),
-    (&["verify-backup"], NO_STORE),
-    (&["list-changes"], NO_STORE),
-    (&["restore-keys", "prefix=/a/", "revision=2"], NO_STORE),
+    (&["verify-backup"], Failed("the restore drill could not run: 434 MiB are needed in ")),
+    (&["list-changes"], Failed("498 MiB are needed in /var/lib/etcd-charm/backups/work/action, ")),
+    (&["restore-keys", "prefix=/a/", "revision=1000000"], Failed("nothing was changed: ")),
     (&["checkup"], Well),
     (&["cis-benchmark"], Failed("cannot write /home/ubuntu/cis-benchmark.txt; ")),
     (&["package-client-credentials"], UNWRITABLE),
@@ -253,6 +256,7 @@ fn every_action_answers_where_nothing_could_be_installed() {
 #[test]
 fn every_action_answers_on_a_cluster_in_trouble() {
     let model = Model::with_cluster(PRESENT, 3);
+    await_health(&model, "etcd/0", "ok");
     let before = files(&model);
     model.run(&["lab", "fill-disk", "etcd/0"]);
     all_end(&model, "etcd/0", DISK_FULL);
@@ -293,7 +297,7 @@ fn every_action_answers_on_a_cluster_in_trouble() {
     crate::sim::wait_until("good health", || model.action("etcd/0", &["health"]).1.is_none());
     model.settle(3);
     for unit in ["etcd/0", "etcd/1"] {
-        let open = "find /home/ubuntu /var/snap/etcd/common /var/lib/etcd-charm -type f -perm /077 ! -path \"*/kept/*\" ! -name \"*.cr[tl]\"";
+        let open = "find /home/ubuntu /var/snap/etcd/common /var/lib/etcd-charm -type f -perm /077 ! -path \"*/kept/*\" ! -name \"*.cr[tl]\" ! -name dispatch";
         assert_eq!(model.shell(unit, open), "", "others can read these");
     }
     model.assert_no_hook_failed();

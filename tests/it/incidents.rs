@@ -27,6 +27,8 @@ const VARYING: &[(&str, &str)] = &[
     (r"; last backup: .*", ""),
 ];
 
+const BACKUP_WARNING: &str = "warning: backups: ";
+
 /// Runs `update-status` and `health` on the unit, and compares their output with the section of this name.
 #[track_caller]
 pub fn assert_as_documented(model: &Model, unit: &str, heading: &str) {
@@ -43,6 +45,10 @@ pub fn assert_as_documented(model: &Model, unit: &str, heading: &str) {
             && let Some(table) = seen.find(TABLE)
         {
             seen.truncate(table + 1);
+        }
+        // What the built-in store reports during an incident depends on what its service was doing at the time.
+        if !page[example.clone()].contains(BACKUP_WARNING) {
+            seen = seen.split_inclusive('\n').filter(|line| !line.starts_with(BACKUP_WARNING)).collect();
         }
         if comparable(&page[example.clone()]) == comparable(&seen) {
             return;

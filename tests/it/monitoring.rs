@@ -25,7 +25,7 @@ fn nagios_reports_problems_and_also_when_it_cannot_check(kind: Kind) {
         check(&model, name, 0, "OK: ");
     }
     let files = model.shell("etcd/0", FILES);
-    assert_eq!(files.lines().count(), 9, "{files}");
+    assert_eq!(files.lines().count(), 12, "{files}");
     assert!(files.contains("/service__nagios-etcd-0_check_etcd-alarms.cfg\n"), "{files}");
     let monitors = model.shell("etcd/0", "cat /var/lib/nrpe/monitors-*");
     for told in ["snap.etcd.etcd:", "etcd-alarms:", "etcd-certificates:", "command: check_etcd-alarms"] {

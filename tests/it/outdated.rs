@@ -3,7 +3,7 @@
 mod long {
     use tempfile::TempDir;
 
-    use crate::sim::{Kind, Model, RESTART_MS, Writer, given, run_script};
+    use crate::sim::{Kind, Model, RESTART_MS, SERVER_PID, Writer, given, run_script};
     use crate::taking_over::{deploy_earlier_charm, take_over};
     use crate::{OLD_ETCD, PRESENT};
 
@@ -38,7 +38,7 @@ done"#;
 
     /// Each member's process and files, and what the consumer is told.
     fn state(model: &Model) -> String {
-        let look = "pgrep -x etcd; cd /var/snap/etcd/common; cksum etcd.conf.yml *.crt *.key";
+        let look = &format!("echo {SERVER_PID}; cd /var/snap/etcd/common; cksum etcd.conf.yml *.crt *.key");
         let members: String = model.units("etcd").iter().map(|unit| model.shell(unit, look)).collect();
         format!("{members}{:?}", model.told("consumer/0", "db"))
     }

@@ -43,10 +43,10 @@ fn data_of_another_application_is_neither_started_nor_touched() {
 
     // A server that somebody runs on it is left alone and not published.
     model.shell("second/0", "systemctl start snap.etcd.etcd");
-    let server = model.shell("second/0", "pgrep -x etcd");
+    let server = model.server_pid("second/0");
     model.check("second/0");
     model.wait_for("second", Blocked, "it is not touched");
-    assert_eq!(model.shell("second/0", "pgrep -x etcd"), server);
+    assert_eq!(model.server_pid("second/0"), server);
     let published = model.run(&["show-unit", "second/0"]);
     assert!(!published.contains("member-id"), "{published}");
     let (results, failure) = model.action("second/0", &["snapshot"]);

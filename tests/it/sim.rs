@@ -25,8 +25,8 @@ mod wait;
 mod writer;
 
 #[cfg(target_arch = "x86_64")]
-pub use bucket::{Bucket, S3};
-pub use cluster::{ETCDCTL, ids_in};
+pub use bucket::{BUILT_IN_STORE, Bucket, S3};
+pub use cluster::{ETCDCTL, SERVER_PID, ids_in};
 pub use consumer::DATA;
 pub use cos::Cos;
 pub use driver::Model;

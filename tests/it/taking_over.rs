@@ -134,7 +134,7 @@ fn files_of_an_earlier_revision_are_moved_once_and_ignored_afterwards() {
     model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
     model.settle(1);
     let own = "cd /var/lib/etcd-charm && sha256sum request.json snapd-options && stat -c %a . request.json";
-    let (before, pid) = (model.shell("etcd/0", own), model.shell("etcd/0", "pgrep -x etcd"));
+    let (before, pid) = (model.shell("etcd/0", own), model.server_pid("etcd/0"));
     model.shell(
         "etcd/0",
         "cd /var/lib/etcd-charm && mv request.json snapd-options /var/snap/etcd/common && rm moved-in && \
@@ -144,7 +144,7 @@ fn files_of_an_earlier_revision_are_moved_once_and_ignored_afterwards() {
     let check = || {
         model.check("etcd/0").settle(1);
         assert_eq!(model.shell("etcd/0", own), before);
-        assert_eq!(model.shell("etcd/0", "pgrep -x etcd"), pid);
+        assert_eq!(model.server_pid("etcd/0"), pid);
     };
     check();
     let left = "cd /var/snap/etcd/common && ls -d authority.json upgrade.json restart-due request.json snapd-options \

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::OLD;
-use crate::sim::{Blocked, Kind, Model, RESTART_MS, Writer, given, given_in, run_script};
+use crate::sim::{Blocked, Kind, Model, RESTART_MS, SERVER_PID, Writer, given, given_in, run_script};
 use crate::storage::settle_there;
 
 /// A server that exits at once.
@@ -75,7 +75,7 @@ fn a_cluster_upgrades_under_load_after_a_version_that_does_not_start() {
         assert_eq!(told(unit), "channel 3.5/stable: waiting until etcd/0 runs 3.5");
         assert_eq!(model.shell(unit, "ls /var/lib/etcd-charm/before-upgrade 2>/dev/null || true"), "");
     }
-    let pid = || model.shell("etcd/0", "pidof etcd");
+    let pid = || model.server_pid("etcd/0");
     let before = pid();
     model.check_all();
     model.wait_idle("etcd");
@@ -161,7 +161,7 @@ fn follows_within_its_minor(model: &Model) {
             assert!(line.contains(channel) && line.contains("held") == holds, "{channel}: {line}");
         }
     };
-    let servers = || on_all("pidof etcd");
+    let servers = || on_all(&format!("echo {SERVER_PID}"));
     let before = servers();
     follow("latest/stable");
     assert_eq!(servers(), before, "what is installed is what the channel has");

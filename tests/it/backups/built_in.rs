@@ -7,9 +7,8 @@ use serde_json::Value;
 use super::truth::{UNIT, await_health, checked, store};
 use super::{cluster, put, text};
 use crate::PRESENT;
-use crate::sim::{Active, ETCDCTL, Model, wait_until};
+use crate::sim::{Active, BUILT_IN_STORE as STORE, ETCDCTL, Model, wait_until};
 
-pub const STORE: &str = "/var/backups/etcd-built-in";
 const HEALTHY: &str = "active Healthy with 1 known peer";
 const MIB: u64 = 1 << 20;
 

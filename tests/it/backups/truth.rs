@@ -45,7 +45,7 @@ pub(super) fn now(model: &Model) -> String {
 
 /// Waits until the state of the backups is `ok`, or names this trouble, perhaps among others.
 #[track_caller]
-pub(super) fn await_health(model: &Model, unit: &str, words: &str) {
+pub fn await_health(model: &Model, unit: &str, words: &str) {
     await_any_health(model, unit, &[words]);
 }
 

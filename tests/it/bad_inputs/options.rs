@@ -7,7 +7,7 @@ pub const OPTIONS: &[Row] = &[
     (&["port=0"], "port: 0 is not a port; accepted: 1 to 65535"),
     (
         &["backup_directory=backups"],
-        "backup_directory: \"backups\" is invalid; accepted: empty, or an absolute path such as /srv/etcd-backups",
+        "backup_directory: \"backups\" is invalid; accepted: empty, local, none, or an absolute path such as /srv/etcd-backups",
     ),
     (
         &["backup_schedule=*:0/90", "backup_keep=0"],

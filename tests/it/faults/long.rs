@@ -11,7 +11,7 @@ use super::{GAP_MS, cluster, the_others_take_a_write, the_raft_leader_is_cut_off
 use crate::PRESENT;
 use crate::certificates::{SIGNERS_CLIENTS, assert_identities_stay, in_use, pids};
 use crate::quorum::log_end;
-use crate::sim::{Model, Writer, wait_until, wait_within};
+use crate::sim::{Model, SERVER_PID, Writer, wait_until, wait_within};
 
 /// How long each fault of a series lasts: much longer than an election takes.
 const FAULT: Duration = Duration::from_secs(8);
@@ -21,7 +21,7 @@ const SLOW_LINK: &str = include_str!("slow_link.py");
 
 /// Sets the clock of a unit's server, until that is restarted.
 fn set_clock(model: &Model, unit: &str, ahead_s: i64) {
-    model.harm(unit, &format!("python3 - $(pidof etcd) {ahead_s} <<'END'\n{CLOCK}\nEND"));
+    model.harm(unit, &format!("python3 - {SERVER_PID} {ahead_s} <<'END'\n{CLOCK}\nEND"));
     let asked = "at=$(curl -s -D - -o /dev/null http://127.0.0.1:2381/health | tr -d '\\r' | sed -n 's/^Date: //p'); \
                  echo $(($(date -d \"$at\" +%s) - $(date +%s)))";
     let is: i64 = model.shell(unit, asked).trim().parse().unwrap();
@@ -157,14 +157,19 @@ fn a_one_way_cut_is_reported_on_both_sides() {
 
 /// Freezes the next server as soon as it starts, for longer than a hook waits for it, as if its disk were
 /// very slow.
-const FREEZE: &str = r#"old=$(pidof etcd); touch /run/watching
-    within 'new=$(pidof etcd) && [ "$new" != "$old" ]' && kill -STOP $new && sleep 70 && kill -CONT $new"#;
+fn freeze_script() -> String {
+    format!(
+        r#"server() {{ echo {SERVER_PID}; }}; old=$(server); touch /run/watching
+        within 'new=$(server) && [ -n "$new" ] && [ "$new" != "$old" ]' &&
+            kill -STOP $new && sleep 70 && kill -CONT $new"#
+    )
+}
 
 #[test]
 fn the_only_member_hangs_for_70_s_at_its_start_and_is_restarted_only_once() {
     let model = cluster(1);
     let writer = Writer::start(&model, "consumer/0");
-    let mut freezer = model.watch("etcd/0", FREEZE);
+    let mut freezer = model.watch("etcd/0", &freeze_script());
     assert!(model.watch("etcd/0", "within 'test -e /run/watching'").wait().unwrap().success());
     model.configure("heartbeat_interval=150");
     assert!(freezer.wait().unwrap().success());

@@ -8,6 +8,9 @@ use super::{Blocked, given, test_charm};
 /// The server's unit.
 pub const S3: &str = "s3/0";
 
+/// Where a unit keeps its backups if no store is configured.
+pub const BUILT_IN_STORE: &str = "/var/backups/etcd-built-in";
+
 /// Which server, and which track of the integrator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bucket {
@@ -68,13 +71,16 @@ impl Model {
         self.run(&["scp", &format!("{S3}:/tmp/s3.tar"), &archive.display().to_string()]);
     }
 
-    /// Waits until `list-backups` shows this text, and returns all that it shows.
+    /// Waits until `list-backups` shows this text for a configured store, and returns all that it shows. The
+    /// built-in store does not count, because the unit lists it until it has received the new settings.
     #[track_caller]
     pub fn await_backups(&self, unit: &str, text: &str) -> String {
         let mut output = String::new();
         super::wait_until(&format!("{text:?} among the backups"), || {
-            output = self.action(unit, &["list-backups"]).0["output"].as_str().unwrap_or_default().to_owned();
-            output.contains(text) || {
+            let (results, _) = self.action(unit, &["list-backups"]);
+            output = results["output"].as_str().unwrap_or_default().to_owned();
+            let is_built_in = results["store"].as_str().unwrap_or_default().contains(BUILT_IN_STORE);
+            (output.contains(text) && !is_built_in) || {
                 std::thread::sleep(std::time::Duration::from_secs(2));
                 false
             }

@@ -9,6 +9,9 @@ use super::failure::excerpt;
 use super::wait::wait_until;
 use super::{Kind, given, test_charm};
 
+/// A shell expression for the process id of a unit's server. The name is not enough, because a drill also runs etcd.
+pub const SERVER_PID: &str = "$(pgrep -f 'common/etcd.conf.yml$')";
+
 /// Shell: `patiently etcdctl …`, run as root, retries while a busy machine keeps the cluster from answering
 /// in time or from having a leader. Errors from etcd itself are reported at once.
 pub const ETCDCTL: &str = r#". /etc/profile.d/etcd.sh

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{Bench, CLIENT_UNIT, IDLE_TIME, OPERATION_TIMEOUT, Table, deploy_with, endpoints};
 use crate::OLD_ETCD;
 use crate::backups::scheduled::{SCANS, on_all};
+use crate::backups::truth::await_health;
 use crate::sim::wait_within;
 
 const LIVE_MIB: u64 = 512;
@@ -20,7 +21,7 @@ fn a_client_is_timed_during_the_scheduled_backups_of_the_built_in_stores() {
     let mut bench = Bench { model, endpoints: endpoints(model), table: &mut table };
     // Each unit drills ten minutes after the one before, which would fall into a measurement.
     for unit in model.units("etcd") {
-        model.await_backups(&unit, "restorable");
+        await_health(model, &unit, "ok");
         model.run_action(&unit, &["verify-backup"]);
     }
     model.shell(CLIENT_UNIT, &bench.client_command("fill", &format!("/live/ {LIVE_MIB} {KEYS_PER_PAGE}")));
