@@ -1,3 +1,5 @@
+//! The decisions about the built-in store.
+
 use serde_json::json;
 
 use super::*;
