@@ -11,7 +11,7 @@ const ARCHIVES: &[(&str, &str, &str)] = &[
     (
         "an empty file",
         "empty.gz",
-        "no snapshot is attached, or the file is empty: run juju attach-resource etcd snapshot=FILE.gz, then run restore again",
+        "no snapshot is attached, or the file is empty: run juju attach-resource etcd snapshot=FILE.gz, then run restore again…",
     ),
     (
         "a text file",

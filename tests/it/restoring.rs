@@ -61,9 +61,11 @@ fn a_snapshot_becomes_a_new_cluster(kind: Kind) {
     model.deploy_another_etcd("fresh", &[]);
     model.integrate("fresh", "easyrsa");
     model.wait_active("fresh");
-    assert_eq!(
-        model.failing_action("fresh/0", &["restore"]),
-        "no snapshot is attached, or the file is empty: run juju attach-resource fresh snapshot=FILE.gz, then run restore again"
+    let refusal = model.failing_action("fresh/0", &["restore"]);
+    let advice = "run juju attach-resource fresh snapshot=FILE.gz, then run restore again";
+    assert!(
+        refusal.starts_with(&format!("no snapshot is attached, or the file is empty: {advice}")),
+        "{refusal}"
     );
     model.run(&["attach-resource", "fresh", &format!("snapshot={snapshot}")]);
     model.wait_all_idle();

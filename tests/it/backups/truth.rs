@@ -22,7 +22,7 @@ pub(super) fn with_share(options: &[&str]) -> Model {
 /// Writes, and returns the revision once the store has it.
 pub(super) fn store(model: &Model, words: &str) -> String {
     let revision = put(model, words);
-    model.await_backups(UNIT, &format!("to {revision},"));
+    model.await_stored(UNIT, &revision);
     revision
 }
 

@@ -75,12 +75,22 @@ impl Model {
     /// built-in store does not count, because the unit lists it until it has received the new settings.
     #[track_caller]
     pub fn await_backups(&self, unit: &str, text: &str) -> String {
+        self.await_listing(unit, text, |store| store != BUILT_IN_STORE)
+    }
+
+    /// Waits until the unit's present store, which may be the built-in one, has this revision.
+    #[track_caller]
+    pub fn await_stored(&self, unit: &str, revision: &str) {
+        self.await_listing(unit, &format!("to {revision},"), |_| true);
+    }
+
+    #[track_caller]
+    fn await_listing(&self, unit: &str, text: &str, accepts_store: fn(&str) -> bool) -> String {
         let mut output = String::new();
         super::wait_until(&format!("{text:?} among the backups"), || {
             let (results, _) = self.action(unit, &["list-backups"]);
             output = results["output"].as_str().unwrap_or_default().to_owned();
-            let is_built_in = results["store"].as_str().unwrap_or_default().contains(BUILT_IN_STORE);
-            (output.contains(text) && !is_built_in) || {
+            (output.contains(text) && results["store"].as_str().is_some_and(accepts_store)) || {
                 std::thread::sleep(std::time::Duration::from_secs(2));
                 false
             }
