@@ -78,9 +78,16 @@ fn line(world: &World, client: Listed) -> String {
 }
 
 pub(super) async fn revoke(world: &World, given: &Revoke, tools: &Tools) -> Result<Report> {
-    record(world, &people::revoke(world, &given.name).map_err(Error::msg)?, tools).await?;
-    let next = "the members will now reject this client, and will restart one at a time to close its open \
-        connections";
+    let access = people::revoke(world, &given.name).map_err(Error::msg)?;
+    record(world, &access, tools).await?;
+    let mut grants = world.peers.access.grants.iter();
+    let next = if grants.any(|(key, it)| it.holder == Holder::Prometheus && it.handle(key) == given.name) {
+        "Prometheus gets a new certificate; etcd rejects the old one, but it can read metrics until you run the \
+         rotate-ca action"
+    } else {
+        "the members will now reject this client, and will restart one at a time to close its open connections; if \
+         they cannot restart, they will reset the connections of all clients"
+    };
     Ok(Report::of(Results::from([
         ("revoked".to_owned(), given.name.clone()),
         ("output".to_owned(), next.to_owned()),

@@ -166,7 +166,8 @@ reasons! {
     ServerCaDropComing { date: String = "2027-03-28", application: String = "etcd" }
         Active: "client certificates from the server CA will stop working on {date}, including the earlier shared \
             one: give scripts new credentials from package-client-credentials; to switch now: juju config \
-            {application} client_authority=own; to keep them: juju config {application} client_authority=relation",
+            {application} client_authority=own; to keep them, which restarts Kubernetes API servers again: juju config \
+            {application} client_authority=relation",
         short: "old client certificates stop working on {date}",
         flags: EndsByHook,
         help: "Related applications have their new certificates, and both kinds work until that date. Restart any \

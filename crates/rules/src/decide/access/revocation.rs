@@ -60,16 +60,18 @@ fn waits_for_turn(w: &World) -> bool {
 }
 
 /// Why this run does not wait any longer for the restart after a revocation. A lost member would make every hook and
-/// action last a minute, and the reset makes the restart less urgent. The restart is still tried once in each run,
+/// action last a minute, and the reset makes the restart less urgent. A hook still tries the restart once,
 /// since only the attempt finds a member that has moved.
 pub(crate) fn why_not_await_restart(w: &World) -> Option<String> {
-    if !w.attempts.refused(StepKind::RestartService) || !awaits_restart(w, &grants::current(w)) {
+    let is_action = matches!(w.event, Event::Action(_));
+    let has_tried = w.attempts.refused(StepKind::RestartService);
+    if !(is_action || has_tried) || !awaits_restart(w, &grants::current(w)) {
         return None;
     }
     match dependents(w, RestartKind::Plain) {
         Dependents::Others if has_lost_member(w) => restart_blocker(w, RestartKind::Plain),
         // A hook waits for the quorum, which an election or the restart of one of two members interrupts.
-        Dependents::Unknown(why) if matches!(w.event, Event::Action(_)) => Some(why),
+        Dependents::Unknown(why) if is_action && has_tried => Some(why),
         _ => None,
     }
 }

@@ -54,6 +54,7 @@ const CHECKS: &[Check] = &[
     Check::Full(healing::note),
     Check::Machine(damaged_rollback_record),
     Check::Full(no_space::note),
+    Check::Full(access::migration::note),
     // Something does not work as configured.
     Check::Full(client_certificates::refused),
     Check::Full(monitor::note),
@@ -65,7 +66,6 @@ const CHECKS: &[Check] = &[
     Check::Machine(inherited::note),
     Check::FullList(unread_relations),
     // These warnings can last for months, and must not hide a new one.
-    Check::Full(access::migration::note),
     Check::Full(access::admission::leak),
     Check::Full(ca_schedule::note),
     Check::Full(untested_version),

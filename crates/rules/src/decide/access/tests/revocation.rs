@@ -87,7 +87,8 @@ fn no_run_keeps_trying_to_restart_beside_a_lost_member() {
     w.host.tls.port_trust.record.reset_epoch = epoch;
     assert!(matches!(next(&w), Next::Wait(Waiting::Members(_))));
     w.event = Event::Action("revoke-client".into());
-    assert!(matches!(next(&w), Next::Done(_)));
+    w.attempts.refused.clear();
+    assert!(matches!(next(&w), Next::Done(_)), "an action does not even try");
 }
 
 #[test]
