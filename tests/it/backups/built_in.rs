@@ -191,6 +191,33 @@ fn a_small_disk_limits_the_store_and_a_full_one_pauses_it() {
     model.assert_no_hook_failed();
 }
 
+#[test]
+fn neither_a_nightly_job_nor_a_mistyped_quota_deletes_history() {
+    let model = &cluster(PRESENT, 1, &[]);
+    model.settle(1);
+    await_health(model, UNIT, "ok");
+    let early = store(model, "state early");
+    // Without later backups, the first would stay because it is the newest.
+    for words in ["state later", "state last"] {
+        store(model, words);
+        model.run_action(UNIT, &["create-backup"]);
+    }
+    let assert_history_is_kept = || {
+        await_health(model, UNIT, "ok");
+        assert_eq!(checked(model, UNIT, &[&format!("revision={early}")]), Ok(early.clone()));
+    };
+
+    model.run(&["lab", "fill-disk", UNIT, "--free", "1000000000"]);
+    await_health(model, UNIT, "paused");
+    model.run(&["lab", "free-disk", UNIT]);
+    assert_history_is_kept();
+
+    model.configure("quota_backend_bytes=85899345920");
+    await_health(model, UNIT, "lower quota_backend_bytes");
+    model.reset("quota_backend_bytes").settle(1);
+    assert_history_is_kept();
+}
+
 fn a_full_disk_pauses_the_store_until_there_is_space(model: &Model) {
     model.shell(UNIT, &format!("fallocate -l 200m {STORE}/filler"));
     await_health(model, UNIT, "paused");

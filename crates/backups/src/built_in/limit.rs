@@ -60,13 +60,13 @@ pub(crate) enum Shortage {
         human(*limit_bytes)
     )]
     BackupTooLarge { backup_bytes: u64, limit_bytes: u64 },
-    #[error("the built-in store needs {} of free disk space, but only {} is free", human(*needed_bytes), human(*free_bytes))]
+    #[error("etcd's reserve and the built-in store need {} of free disk space, but only {} is free", human(*needed_bytes), human(*free_bytes))]
     DiskTooFull { needed_bytes: u64, free_bytes: u64 },
 }
 
 /// What an operator can do about a [`Shortage`].
-pub(crate) const REMEDY: &str =
-    "free some space, relate a backup store, or turn the built-in store off with backup_directory=none";
+pub(crate) const REMEDY: &str = "free some space, lower quota_backend_bytes, relate a backup store, or turn the built-in store off with \
+     backup_directory=none";
 
 /// The store on its disk.
 #[derive(Debug, Clone, Copy)]
@@ -87,11 +87,6 @@ impl Usage {
         let available = self.disk.free_bytes + self.bytes() + self.disk.spool_bytes + self.logs.copies_bytes;
         let beyond_reserve = available.saturating_sub(self.disk.reserve_bytes);
         (self.disk.total_bytes / 10).min(available / 4).min(beyond_reserve / 2)
-    }
-
-    /// The most that may wait in the spool.
-    pub fn spool_limit_bytes(&self) -> u64 {
-        self.limit_bytes() / 2
     }
 
     /// Fails if writing this many bytes would take some of the reserve.

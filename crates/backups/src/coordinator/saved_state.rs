@@ -12,7 +12,7 @@ use super::lag::Lag;
 use super::previous_stores::PreviousStore;
 use super::retention_delay::RetentionDelay;
 use super::reversion::Reversion;
-use super::space::Pause;
+use super::space::{Pause, RecentLimits};
 use super::store_check::StoreAccess;
 use crate::built_in::limit::Shortage;
 use crate::catalog::Source;
@@ -130,6 +130,8 @@ pub struct KnownStore {
     pub(super) losses: Option<LastingTrouble>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) pause: Option<Pause>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) limits: Option<RecentLimits>,
     /// The options with which the service last started. Unlike the other fields, this one outlasts a change of store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) retention: Option<Retention>,

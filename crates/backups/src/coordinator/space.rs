@@ -3,6 +3,9 @@
 //! The oldest history is deleted as the store nears its limit. So that there is always such history, a full backup is
 //! taken once the change log has used half of its space. Other stores are never measured, and nothing here affects them.
 //!
+//! A lower limit applies only once it has lasted a day, so that a nightly job's large file or a mistyped quota deletes
+//! no history. etcd's reserve has no such delay: the store pauses as soon as that is not free.
+//!
 //! Invariants: no segment takes the store beyond its limit; a full backup starts above the limit only if nothing else can
 //! be deleted; the newest full backup and its change log are never deleted for space.
 
@@ -23,6 +26,8 @@ use crate::time::ServiceTime;
 const TRIMMED_ABOVE_PERCENT: u64 = 90;
 /// The time between two surveys, if nothing else calls for one.
 const SURVEY_INTERVAL: Duration = Duration::from_mins(10);
+/// How long a lower limit must last at least before it applies.
+const LOWER_LIMIT_DELAY: Duration = Duration::from_hours(24);
 /// A file takes whole blocks of this size.
 const BLOCK_BYTES: u64 = 4096;
 /// What a segment's name takes in its directory, with the slack of the directory's index.
@@ -72,6 +77,36 @@ pub(super) enum Pause {
     CatchingUp,
 }
 
+/// The highest limits that were measured in the present period of [`LOWER_LIMIT_DELAY`], and in the one before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct RecentLimits {
+    #[serde(rename = "period-began-s")]
+    period_began: ServiceTime,
+    present_bytes: u64,
+    previous_bytes: u64,
+}
+
+impl RecentLimits {
+    /// Adds a measurement to the `known` ones.
+    fn with(known: Option<RecentLimits>, limit_bytes: u64, now: ServiceTime) -> RecentLimits {
+        match known {
+            Some(known) if now < known.period_began + LOWER_LIMIT_DELAY => {
+                RecentLimits { present_bytes: known.present_bytes.max(limit_bytes), ..known }
+            }
+            _ => RecentLimits {
+                period_began: now,
+                present_bytes: limit_bytes,
+                previous_bytes: known.map_or(0, |known| known.present_bytes),
+            },
+        }
+    }
+
+    fn highest_bytes(self) -> u64 {
+        self.present_bytes.max(self.previous_bytes)
+    }
+}
+
 /// Measurements.
 impl Coordinator {
     /// Notes a measurement of the disk, and pauses the store if etcd's reserve is no longer free.
@@ -99,6 +134,9 @@ impl Coordinator {
         logs.recent_bytes += missed_bytes;
         self.space.survey = Some(Survey { start, logs, is_exhausted: false });
         self.note_disk(disk);
+        // Between surveys the limit can seem too high, because deleted segments count both as stored and as free.
+        let limit_bytes = Usage { disk, logs }.limit_bytes();
+        self.saved.store.limits = Some(RecentLimits::with(self.saved.store.limits, limit_bytes, self.now()));
     }
 
     pub fn note_uploaded(&mut self, segment: &Segment, bytes: u64) {
@@ -116,8 +154,19 @@ impl Coordinator {
     }
 
     /// The built-in store on its disk; `None` until both were measured.
-    pub fn usage(&self) -> Option<Usage> {
+    fn usage(&self) -> Option<Usage> {
         Some(Usage { disk: self.space.disk?, logs: self.space.survey.as_ref()?.logs })
+    }
+
+    /// The limit that applies to the store's history.
+    fn limit_bytes(&self) -> u64 {
+        let recent_bytes = self.saved.store.limits.map_or(0, RecentLimits::highest_bytes);
+        recent_bytes.max(self.usage().map_or(0, |usage| usage.limit_bytes()))
+    }
+
+    /// The most that may wait in the spool.
+    pub fn spool_limit_bytes(&self) -> u64 {
+        self.usage().map_or(u64::MAX, |_| self.limit_bytes() / 2)
     }
 
     fn newest_full(&self) -> Option<Full> {
@@ -140,7 +189,7 @@ impl Coordinator {
     pub fn is_trimming_due(&self) -> bool {
         let Some(usage) = self.usage() else { return false };
         let wanted_bytes = usage.bytes() + usage.disk.spool_bytes;
-        let is_short = wanted_bytes > usage.limit_bytes() / 100 * TRIMMED_ABOVE_PERCENT;
+        let is_short = wanted_bytes > self.limit_bytes() / 100 * TRIMMED_ABOVE_PERCENT;
         is_short && !self.is_exhausted() && self.ready().is_some()
     }
 
@@ -160,7 +209,7 @@ impl Coordinator {
             return Disposition::Upload;
         }
         let Some(usage) = self.usage() else { return Disposition::Keep };
-        if usage.bytes() + space_for(bytes) <= usage.limit_bytes() {
+        if usage.bytes() + space_for(bytes) <= self.limit_bytes() {
             return Disposition::Upload;
         }
         let is_overtaken = self.newest_full().is_some_and(|full| !segment.follows(&full));
@@ -170,7 +219,7 @@ impl Coordinator {
     /// Whether the change log since this full backup fills half of what the limit leaves beside the backup.
     pub(super) fn is_log_half_full(&self, full: &Full) -> bool {
         let Some(usage) = self.usage().filter(|_| self.current_survey().is_some()) else { return false };
-        let left_bytes = usage.limit_bytes().saturating_sub(full.bytes.unwrap_or(0));
+        let left_bytes = self.limit_bytes().saturating_sub(full.bytes.unwrap_or(0));
         usage.logs.recent_bytes > left_bytes / 2
     }
 
@@ -178,7 +227,7 @@ impl Coordinator {
     pub(super) fn is_log_blocked(&self) -> bool {
         let Some(usage) = self.usage() else { return false };
         let waiting_bytes = usage.disk.spool_bytes;
-        self.is_exhausted() && waiting_bytes > 0 && usage.bytes() + waiting_bytes > usage.limit_bytes()
+        self.is_exhausted() && waiting_bytes > 0 && usage.bytes() + waiting_bytes > self.limit_bytes()
     }
 
     /// Whether the full backup that is due may start. If it does not fit, the store pauses.
@@ -187,7 +236,7 @@ impl Coordinator {
             return true;
         }
         let Some(usage) = self.usage().filter(|_| self.current_survey().is_some()) else { return false };
-        if usage.bytes() > usage.limit_bytes() && !self.is_exhausted() {
+        if usage.bytes() > self.limit_bytes() && !self.is_exhausted() {
             return false;
         }
         match self.check_next_backup() {
@@ -248,4 +297,28 @@ impl Coordinator {
 
 fn space_for(segment_bytes: u64) -> u64 {
     segment_bytes.next_multiple_of(BLOCK_BYTES) + NAME_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The limit that applies after one measurement in each hour.
+    fn applied(hourly: impl IntoIterator<Item = u64>) -> u64 {
+        let mut known = None;
+        for (hour, limit_bytes) in (0..).zip(hourly) {
+            let now = ServiceTime::default() + Duration::from_hours(hour);
+            known = Some(RecentLimits::with(known, limit_bytes, now));
+        }
+        known.unwrap().highest_bytes()
+    }
+
+    #[test]
+    fn a_lower_limit_applies_after_one_to_two_days_and_a_higher_one_at_once() {
+        for hours_before in 1..=48 {
+            let falls_for = |hours| applied([vec![900; hours_before], vec![0; hours]].concat());
+            assert_eq!([falls_for(24), falls_for(48)], [900, 0], "after {hours_before} hours");
+        }
+        assert_eq!(applied([100, 900]), 900);
+    }
 }

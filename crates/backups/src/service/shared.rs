@@ -234,8 +234,8 @@ impl Shared {
 
     /// Fails if the spool has no room for this many bytes.
     pub fn check_spool(&self, bytes: u64) -> Result<()> {
-        let usage = self.coordinator().usage();
-        self.spool.check_room(bytes, usage.map_or(u64::MAX, |usage| usage.spool_limit_bytes()))
+        let limit_bytes = self.coordinator().spool_limit_bytes();
+        self.spool.check_room(bytes, limit_bytes)
     }
 
     /// Deletes the waiting segments that nobody needs.

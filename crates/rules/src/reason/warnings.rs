@@ -249,7 +249,7 @@ reasons! {
         short: "backups are paused",
         next: "free disk space, or set backup_directory=none",
         flags: ThreatensCluster | EndsByHook,
-        help: "New writes are not backed up on this unit. Its earlier backups stay, and the store resumes by itself \
+        help: "New writes are not backed up on this unit. Its earlier backups stay for at least a day, and the store resumes by itself \
             once a full backup [fits](backups.md#the-built-in-store). The `health` action shows how much space is \
             missing.";
     WindowSpent { option: String = "defrag_window" }

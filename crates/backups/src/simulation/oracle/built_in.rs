@@ -57,8 +57,8 @@ impl Oracle {
         let oldest_left = after.backups().map(|backup| backup.full).min();
         let is_left = |full| after.backups().any(|backup| backup.full == full);
         let mut later = before.backups().filter(|backup| Some(backup.full) > oldest_left);
-        // The spool may add half a limit to what the store has to take.
-        let is_short = store_rules.is_full || bytes(before) > LIMIT_BYTES / 3;
+        // The spool may add half a limit to what the store has to take. No disk here stays full for a day.
+        let is_short = bytes(before) > LIMIT_BYTES / 3;
         // The newest backup may be of a history that a revert has undone.
         let keeps_last = last_living(etcd, after) == last_living(etcd, before) || self.was_reverted;
         let checks = [

@@ -89,7 +89,7 @@ impl<'a> Turn<'a> {
     }
 
     fn has_spool_room(&self, coordinator: &Coordinator) -> bool {
-        let limit_bytes = coordinator.usage().map_or(u64::MAX, |usage| usage.spool_limit_bytes());
+        let limit_bytes = coordinator.spool_limit_bytes();
         let count = self.disk.spool.len();
         count < SPOOL_MAX && count as u64 * SEGMENT_BYTES < limit_bytes
     }
