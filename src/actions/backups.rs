@@ -36,8 +36,8 @@ use crate::act::tell_service;
 /// The error for a unit that has no store, with its remedy.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "this unit has no backup store; relate s3-credentials or azure-storage-credentials, or turn on the built-in \
-     store: {}",
+    "this unit has no backup store; unless its status says why, relate s3-credentials or azure-storage-credentials, \
+     or turn on the built-in store: {}",
     enabling_command(_0)
 )]
 pub(super) struct NoStore(pub UnitName);

@@ -40,7 +40,7 @@ const NO_PACKAGE: End = Failed("the Debian etcd package is not installed on this
 const NO_SNAPSHOT: End =
     Failed("no snapshot is attached, or the file is empty: run juju attach-resource etcd snapshot=FILE.gz, ");
 const NO_STORE: End = Failed(
-    "this unit has no backup store; relate s3-credentials or azure-storage-credentials, or turn on the built-in store: ",
+    "this unit has no backup store; unless its status says why, relate s3-credentials or azure-storage-credentials, or ",
 );
 const NO_CLIENT: End = Failed("name: there is no client \"nobody\"; ");
 const NOT_LOST: End =

@@ -13,7 +13,7 @@ use etcd_charm_backups::undo::detect::log_range::NoLog;
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::lists::abridged;
 use etcd_charm_ports::paths::OPERATOR_HOME;
-use etcd_charm_ports::paths::backups::{COPY_PREFIX, WORK};
+use etcd_charm_ports::paths::backups::{BUILT_IN, COPY_PREFIX, WORK};
 use etcd_charm_rules::decide::backups::other_units;
 use etcd_charm_rules::world::World;
 use serde::Serialize;
@@ -92,7 +92,11 @@ impl Holders {
         let Opened { settings, store } = Opened::for_report(&world.host, &world.unit).ok()?;
         settings.location.directory()?;
         let name = if named.is_empty() { &settings.source } else { named.trim_matches('/') };
-        Holders::of(world, &store.outline(name).await.ok()?, lack)
+        let source = store.outline(name).await.ok()?;
+        // What has expired here may still be on a unit that began later, but has more space.
+        let has_expired = !source.expiries.is_empty();
+        Holders::of(world, &source, lack)
+            .or_else(|| Holders::of(world, &source, Lack::Later).filter(|_| has_expired))
     }
 
     fn first(&self) -> &UnitName {
@@ -184,10 +188,11 @@ pub(crate) struct Request<'a> {
 impl Request<'_> {
     /// Completes the refusal of `list-changes` or `restore-keys`, which work on any unit. `ending` follows the error.
     pub async fn advise_undo(&self, action: &str, error: Error, ending: &str) -> Error {
-        let mut why = format!("{error:#}{ending}");
+        let mut why = format!("{error:#}{ending}{}", self.retired_store(&error));
         let precedes_backups = Lack::of(&error) == Some(Lack::Beginning) || error.is::<NoLog>();
         let has_no_backup = error.is::<NoStore>() || error.downcast_ref() == Some(&Unavailable::NoBackup);
-        if self.source.is_empty() && (precedes_backups || has_no_backup) {
+        let is_running = self.world.own_status().is_some();
+        if is_running && self.source.is_empty() && (precedes_backups || has_no_backup) {
             why = format!(
                 "etcd may still have the keys until its next compaction, which Kubernetes runs within ten minutes: \
                  first save them with juju run {} snapshot --wait=30m, and read them on that unit with etcdctl get \
@@ -203,10 +208,26 @@ impl Request<'_> {
 
     /// Completes the refusal of `restore`, which works only on the leader.
     pub async fn advise_restore(&self, error: Error) -> Error {
+        let retired_store = self.retired_store(&error);
+        let why = format!("{error:#}{retired_store}");
         match Holders::for_error(self.world, self.source, &error).await {
-            Some(holders) => self.with_copy(format!("{error:#}"), &holders, "that state"),
-            None => error,
+            Some(holders) => self.with_copy(why, &holders, "that state"),
+            None if retired_store.is_empty() => error,
+            None => anyhow!(why),
         }
+    }
+
+    /// The clause that names the built-in store, if another store has replaced it and lacks the time before that.
+    fn retired_store(&self, error: &Error) -> String {
+        let host = &self.world.host;
+        let is_kept = settings(host)
+            .is_some_and(|own| !own.location.is_built_in() && host.daemons.built_in.has(&own.source));
+        if !is_kept || !self.source.is_empty() || Lack::of(error) != Some(Lack::Beginning) {
+            return String::new();
+        }
+        format!(
+            "; this unit still has its earlier built-in store in {BUILT_IN}, which etcd-backupctl can read"
+        )
     }
 
     /// Fails if the latest revision of this unit's built-in store dates from before a pause, while other units may have

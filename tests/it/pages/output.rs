@@ -24,7 +24,7 @@ const VARYING: &[(&str, &str)] = &[
     (r"-db-\d+", "-db-<number>"),
     // A unit's row in the status: whether it leads, and its machine.
     (r"^(\S+/\d+)\*? (\w+ \w+) \d+ ", "$1 $2 "),
-    (r"^(leader-changes|memory-mib|slow-syncs|sync-ms|watchers): [\d.]+$", "$1: <number>"),
+    (r"^(leader-changes|memory-mib|revision-before|slow-syncs|sync-ms|watchers): [\d.]+$", "$1: <number>"),
     (r"^raft-leader: (true|false)$", "raft-leader: <either>"),
 ];
 

@@ -28,11 +28,11 @@ pub(crate) fn own_beginning(w: &World) -> Option<BackupsBegan> {
         let is_kept = source(w).is_some_and(|own| w.host.daemons.built_in.has(&own));
         return published.filter(|began| is_kept && began.directory == BUILT_IN);
     };
-    if published.as_ref().is_some_and(|began| began.directory == directory) {
-        return published;
-    }
+    let published_s = published.filter(|began| began.directory == directory).map(|began| began.at_s);
+    // The service may find older backups only after the first value has been published.
     let oldest_s = service.and_then(|service| service.report.as_ref()?.oldest_backup_s);
-    Some(BackupsBegan { at_s: oldest_s.unwrap_or(w.now_s), directory: directory.to_owned() })
+    let at_s = published_s.into_iter().chain(oldest_s).min().unwrap_or(w.now_s);
+    Some(BackupsBegan { at_s, directory: directory.to_owned() })
 }
 
 /// The other units with a store of their own, the earliest first. `sharers` are the members that have marked this unit's
