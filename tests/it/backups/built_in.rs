@@ -207,7 +207,7 @@ fn neither_a_nightly_job_nor_a_mistyped_quota_deletes_history() {
         assert_eq!(checked(model, UNIT, &[&format!("revision={early}")]), Ok(early.clone()));
     };
 
-    model.run(&["lab", "fill-disk", UNIT, "--free", "1000000000"]);
+    model.run(&["lab", "fill-disk", UNIT, "--free", "1000000"]);
     await_health(model, UNIT, "paused");
     model.run(&["lab", "free-disk", UNIT]);
     assert_history_is_kept();
