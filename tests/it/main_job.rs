@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::restoring::{fetched_snapshot, keys};
-use crate::sim::{Model, RESTART_MS, Writer};
+use crate::sim::{BUILT_IN_STORE, Model, RESTART_MS, Writer};
 use crate::upgrading::version;
 use crate::{OLD_ETCD, PRESENT, actions};
 
@@ -62,7 +62,7 @@ fn a_backup_is_drilled_and_brings_deleted_keys_back() {
     model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
     model.settle(1);
     assert!(keys(&model, "etcd/0", "put", KEYS, "precious-"));
-    model.await_backups("etcd/0", "last drill passed");
+    model.await_listing("etcd/0", "last drill passed", |store| store == BUILT_IN_STORE);
 
     assert_eq!(model.etcdctl("etcd/0", "del key/ --prefix").trim(), KEYS.to_string());
     model.etcdctl("etcd/0", "put other meanwhile");

@@ -84,8 +84,9 @@ impl Model {
         self.await_listing(unit, &format!("to {revision},"), |_| true);
     }
 
+    /// Waits until `list-backups` shows this text for a store whose location is accepted.
     #[track_caller]
-    fn await_listing(&self, unit: &str, text: &str, accepts_store: fn(&str) -> bool) -> String {
+    pub fn await_listing(&self, unit: &str, text: &str, accepts_store: fn(&str) -> bool) -> String {
         let mut output = String::new();
         super::wait_until(&format!("{text:?} among the backups"), || {
             let (results, _) = self.action(unit, &["list-backups"]);
