@@ -5,6 +5,8 @@
 //! loading the machine. This is also why both sides of a comparison take turns, and why medians are reported.
 
 #[cfg(target_arch = "x86_64")]
+mod actions;
+#[cfg(target_arch = "x86_64")]
 mod backups;
 mod comparing;
 #[cfg(target_arch = "x86_64")]
