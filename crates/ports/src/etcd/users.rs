@@ -7,6 +7,7 @@ use std::io;
 use std::path::Path;
 
 use etcd_client::{Permission, RoleRevokePermissionOptions, UserAddOptions};
+use futures_util::future::try_join_all;
 
 use super::Result;
 use super::client::Client;
@@ -15,6 +16,8 @@ use super::error::Error;
 
 /// The role that may do everything, and the user that has it as long as users and roles are on.
 pub const ROOT: &str = "root";
+/// This many users are read at the same time, so that their entries in the raft log share a sync to disk.
+const USERS_AT_ONCE: usize = 32;
 
 /// Whether a database gives this user the role `root`.
 pub fn is_root(database: &Path, user: &str) -> io::Result<bool> {
@@ -102,9 +105,9 @@ impl Client {
     /// All users, and these roles. Each costs an entry in the log.
     pub async fn users(&self, roles: &[String]) -> Result<Users> {
         let mut all = Users { is_on: self.enforces_users().await?, ..Users::default() };
-        for name in self.user_names().await? {
-            let user = self.call("user get", async |mut client| client.user_get(&name).await).await?;
-            all.users.insert(name, user.roles().iter().cloned().collect());
+        for names in self.user_names().await?.chunks(USERS_AT_ONCE) {
+            let roles = try_join_all(names.iter().map(|name| self.roles_of(name))).await?;
+            all.users.extend(names.iter().cloned().zip(roles));
         }
         for name in roles {
             let role = self.call("role get", async |mut client| client.role_get(name).await).await?;
@@ -112,6 +115,11 @@ impl Client {
             all.roles.insert(name.clone(), role.permissions().iter().map(first).collect());
         }
         Ok(all)
+    }
+
+    async fn roles_of(&self, name: &str) -> Result<BTreeSet<String>> {
+        let user = self.call("user get", async |mut client| client.user_get(name).await).await?;
+        Ok(user.roles().iter().cloned().collect())
     }
 
     /// 3.4 has no call for this, but every version says why it refuses a login.
