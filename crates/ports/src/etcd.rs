@@ -60,7 +60,7 @@ pub use damage::{Exit, damage, damage_in_wal, failed_startup_check, last_exit, w
 pub use database::fixtures;
 pub use database::{
     Accounts, ByteOrder, Contents, Rebuilt, Roster, Share, Survey, Usage, accounts, byte_order,
-    consistent_index, count_keys, describe, each_batch, has_users, has_v3_store, inspect_keys,
+    consistent_index, count_keys, describe, each_batch, has_leases, has_users, has_v3_store, inspect_keys,
     raise_revision, removed_member, roster, starts_like_database, storage_version, usage, verify,
 };
 pub use error::Error;

@@ -17,7 +17,7 @@ use crate::format::codec::OtherKey;
 use crate::format::names::{Drill, Point};
 use crate::restore::log_reader::Unsound;
 use crate::restore::plan::{self, Plan};
-use crate::restore::rebuild::{Rebuild, is_unsound};
+use crate::restore::rebuild::{HashAt, Rebuild, is_unsound};
 use crate::service::state_file;
 use crate::undo::keys::selection::Selection;
 use crate::{comparison, member, room};
@@ -162,14 +162,15 @@ async fn serve(rebuild: &Rebuild<'_>, plan: &Plan) -> Result<()> {
         }
         written => written?,
     };
-    rebuild.on_scratch(async |scratch| Ok(scratch.hash_at(None).await?)).await?;
+    rebuild.hash(HashAt::Present).await?;
     Ok(())
 }
 
 async fn compare(rebuild: &Rebuild<'_>, plan: &Plan, wanted: Hash) -> Result<()> {
     // The hash covers the history since the last compaction.
     rebuild.write(plan, wanted.compacted, &Selection::All).await?;
-    let found = rebuild.on_scratch(async |scratch| Ok(scratch.hash_at(Some(plan.revision)).await?)).await?;
+    let found =
+        rebuild.hash(HashAt::Revision { revision: plan.revision, compacted: wanted.compacted }).await?;
     ensure!(
         found.compacted == wanted.compacted,
         "etcd compacted its history during the drill, so the hashes cannot be compared"

@@ -10,7 +10,7 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Error, Result, ensure};
-use etcd_charm_ports::etcd::{self, Client, Purpose, Revision, Survey, Version};
+use etcd_charm_ports::etcd::{self, Client, Hash, Purpose, Revision, Survey, Version};
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::paced::{Cache, PacedFile};
 use tempfile::NamedTempFile;
@@ -46,6 +46,15 @@ impl ReadableUpTo {
     pub fn explain(self, error: Error) -> Error {
         if is_unsound(&error) { error.context(self) } else { error }
     }
+}
+
+/// Which state of a rebuilt database to hash.
+#[derive(Debug, Clone, Copy)]
+pub enum HashAt {
+    /// Whatever etcd serves, which shows only that it can read all of the data.
+    Present,
+    /// Exactly the rebuilt `revision`, with its history since `compacted`.
+    Revision { revision: i64, compacted: i64 },
 }
 
 /// What is needed to rebuild a revision from the store.
@@ -90,9 +99,16 @@ impl Rebuild<'_> {
         replay(self.reader(), plan, compacted, selection).await
     }
 
-    /// Does the `work` on a scratch etcd with a copy of what [`Rebuild::write`] has left.
-    pub async fn on_scratch<T>(&self, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
-        self.run_etcd(Purpose::Check, work).await
+    /// The hash that a scratch etcd computes for a copy of what [`Rebuild::write`] has left.
+    pub async fn hash(&self, at: HashAt) -> Result<Hash> {
+        let (revision, is_compacted) = match at {
+            HashAt::Present => (None, false),
+            HashAt::Revision { revision, compacted } => (Some(revision), revision <= compacted),
+        };
+        // etcd hashes a compacted revision only while it is the present one, and an expired lease would end that.
+        let needs_leases = is_compacted && etcd::has_leases(&self.database())?;
+        let purpose = if needs_leases { Purpose::CheckUnchanged } else { Purpose::Check };
+        self.run_etcd(purpose, async |scratch| Ok(scratch.hash_at(revision).await?)).await
     }
 
     async fn run_etcd<T>(&self, purpose: Purpose, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {

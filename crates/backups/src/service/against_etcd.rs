@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use age::secrecy::ExposeSecret as _;
 use etcd_charm_ports::etcd::test_server::{self, Binaries, Pki, Server, eventually};
-use etcd_charm_ports::etcd::{self, Client, Hash};
+use etcd_charm_ports::etcd::{self, Hash};
 use etcd_charm_rules::relations::object_storage::Secret;
 use etcd_charm_rules::relations::s3::Bucket;
 use etcd_charm_rules::world::backups::{Location, PrivateKeys, Settings};
@@ -28,8 +28,8 @@ use crate::catalog::listing::{self, Depth};
 use crate::format::codec::Keys;
 use crate::progress::Progress;
 use crate::restore::plan::{Plan, to_revision};
-use crate::restore::rebuild::Rebuild;
 use crate::restore::rebuild::is_unsound;
+use crate::restore::rebuild::{HashAt, Rebuild};
 use crate::store::Store;
 use crate::undo::keys::selection::Selection;
 
@@ -293,11 +293,11 @@ impl Stage {
         for some in chosen.chunks(5) {
             join_all(some.iter().map(async |&wanted| {
                 let revision = wanted.revision;
-                let hash = async |scratch: &Client| Ok(scratch.hash_at(Some(revision)).await?);
+                let at = HashAt::Revision { revision, compacted: wanted.compacted };
                 let replay = async |rebuild: &Rebuild<'_>, plan: &Plan| {
                     Ok((
                         rebuild.write(plan, wanted.compacted, &Selection::All).await?,
-                        rebuild.on_scratch(hash).await?,
+                        rebuild.hash(at).await?,
                     ))
                 };
                 let (reached, found) = Box::pin(self.rebuilt(history, revision, replay)).await.unwrap();

@@ -44,9 +44,10 @@ pub enum Purpose {
     Prepare,
     /// It only shows that etcd starts on the data, which is then thrown away. Short leases may run out at once.
     Start,
-    /// It is asked what it has, and its data is thrown away. It takes up to ten seconds to elect itself, in return for
-    /// which no lease runs out soon.
+    /// It is asked what it has, and its data is thrown away. Short leases may run out at once here too.
     Check,
+    /// Like `Check`, but no lease runs out soon. In return, it takes up to ten seconds to elect itself.
+    CheckUnchanged,
 }
 
 /// The configuration of a private server on the data in `data`: alone in its cluster, on loopback at
@@ -86,13 +87,13 @@ pub fn start_private(
             // Every other entry is followed by a raft snapshot.
             ("snapshot-count", 1.into()),
         ],
-        Purpose::Start => &[
+        Purpose::Start | Purpose::Check => &[
             // Even a lone member waits for up to an election timeout before it serves.
             ("heartbeat-interval", 10.into()),
             ("election-timeout", 100.into()),
             ("unsafe-no-fsync", true.into()),
         ],
-        Purpose::Check => &[
+        Purpose::CheckUnchanged => &[
             // No lease is shorter than one and a half election timeouts.
             ("heartbeat-interval", 1000.into()),
             ("election-timeout", 10_000.into()),

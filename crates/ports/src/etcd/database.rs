@@ -124,6 +124,11 @@ pub fn has_users(database: &Path) -> io::Result<bool> {
     Ok(value(database, b"auth", b"authEnabled")?.is_some_and(|flag| flag == [1]))
 }
 
+/// Whether it has any lease.
+pub fn has_leases(database: &Path) -> io::Result<bool> {
+    Ok(Pages::open(database)?.last_key(b"lease")?.is_some())
+}
+
 /// The version that its cluster had agreed on when it was written, as text.
 pub(super) fn cluster_version(database: &Path) -> io::Result<Option<String>> {
     let version = value(database, b"cluster", b"clusterVersion")?;

@@ -152,6 +152,7 @@ async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], want
         rebuilt.finish().unwrap();
         assert_eq!(etcd::verify(&path).unwrap(), None);
         assert_eq!(etcd::has_users(&path).unwrap(), before.has_users);
+        assert_eq!(etcd::has_leases(&path).unwrap(), !wanted.1.is_empty());
         let programs = binaries.etcd.parent().unwrap();
         // etcd's own tool runs bbolt's check of the whole file.
         let tool = ["etcdutl", "etcdctl"].map(|name| programs.join(name)).into_iter().find(|it| it.exists());
@@ -167,9 +168,10 @@ async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], want
             client.defragment(PATIENCE).await?;
             Ok(found)
         };
-        let found = on_scratch(programs, PATIENCE, &path, &home.join("scratch"), etcd::Purpose::Check, look)
-            .await
-            .unwrap();
+        let found =
+            on_scratch(programs, PATIENCE, &path, &home.join("scratch"), etcd::Purpose::CheckUnchanged, look)
+                .await
+                .unwrap();
         assert!(found.0 == wanted.0, "{}: other keys at revision {revision}", binaries.version);
         assert_eq!((&found.1, found.2.revision, found.2.compacted), (&wanted.1, revision, compacted));
         assert!(compacted != wanted.2.compacted || found.2 == wanted.2, "{}: another hash", binaries.version);

@@ -98,7 +98,7 @@ pub async fn on_scratch<T>(
 ) -> Result<T> {
     let home = ScratchDir::open(data).with_context(|| format!("cannot create {}", data.display()))?;
     // etcd's tool would sync its copy of the database all at once. Only a restore is too urgent to yield to etcd.
-    if matches!(purpose, etcd::Purpose::Check) {
+    if matches!(purpose, etcd::Purpose::Check | etcd::Purpose::CheckUnchanged) {
         paced::sync_writes_below(home.path())?;
     }
     let data = &home.path().join("data");
