@@ -1,9 +1,10 @@
 //! The parts of database maintenance that actions and hooks share.
 
+use std::convert::Infallible;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow};
 use etcd_charm_backups::service::state_file;
 use etcd_charm_ports::etcd::{Client, Error, Taken, patience};
 use etcd_charm_ports::host::record;
@@ -34,10 +35,11 @@ pub(crate) async fn await_recording(revision: i64, show_wait: impl AsyncFnOnce()
     }
     show_wait().await;
     let since = Instant::now();
+    let check = async || Ok::<_, Infallible>(may_compact().then_some(()));
     while since.elapsed() < RECORDING {
+        // Each request makes the service list the store, so its state is read more often than it is asked.
         tell_service();
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        if may_compact() {
+        if poll(Duration::from_secs(1), Duration::from_millis(100), check).await == Ok(Some(())) {
             return true;
         }
     }
@@ -60,7 +62,7 @@ pub(crate) async fn compact(client: &Client, revision: i64, physical: bool) -> R
         Err(Error::Compacted) => Ok(Compacted { revision, already: true }),
         Err(Error::FutureRevision) => {
             let present = client.confirm_quorum().await.context("cannot read the current revision")?;
-            bail!("revision: {revision} has not been reached; the current revision is {present}")
+            Err(not_reached(revision, present))
         }
         Err(Error::TimedOut { .. }) => Err(anyhow!(
             "the compaction did not finish within {} s; etcd will continue compacting, and you can run the \
@@ -69,6 +71,11 @@ pub(crate) async fn compact(client: &Client, revision: i64, physical: bool) -> R
         )),
         Err(error) => Err(error).context("cannot compact"),
     }
+}
+
+/// The refusal to compact a revision beyond the `present` one.
+pub(crate) fn not_reached(revision: i64, present: i64) -> anyhow::Error {
+    anyhow!("revision: {revision} has not been reached; the current revision is {present}")
 }
 
 /// Members compact on their own, even after the one that was asked has answered, and revisions not removed

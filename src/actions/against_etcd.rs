@@ -18,7 +18,7 @@ use etcd_charm_rules::world::{Peer, World};
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
-use super::compact::once_recorded;
+use super::compact::{choose_revision, once_recorded};
 use super::defrag::rolling::Rolling;
 use super::maintain;
 use super::report::Report;
@@ -105,7 +105,8 @@ fn all_members_get_their_space_back_and_the_raft_leader_comes_last() {
         let cluster = cluster(&servers, &pki);
         let leader = raft_leader(&servers).await;
         let before = sizes(&servers).await;
-        assert!(!once_recorded(&cluster, None, true, &Tools::default()).await.unwrap().0.already);
+        let present = choose_revision(&cluster, None).await.unwrap();
+        assert!(!once_recorded(&cluster, present, true, &Tools::default()).await.unwrap().0.already);
 
         let try_lock = async |name: &str| {
             cluster.locks(&unit(name)).hold(Wanted::Maintenance, async |_| anyhow::Ok(())).await
@@ -234,8 +235,13 @@ fn compacting_is_repeatable_and_rejects_future_revisions() {
             compact(&cluster.client, present + 1, false).await.unwrap_err().to_string(),
             format!("revision: {} has not been reached; the current revision is {present}", present + 1)
         );
+        assert!(
+            choose_revision(&cluster, Some(present + 1)).await.is_err(),
+            "a lock would reach it unrecorded"
+        );
+        assert_eq!(choose_revision(&cluster, None).await.unwrap(), present);
         assert_eq!(
-            once_recorded(&cluster, None, false, &Tools::default()).await.unwrap().0,
+            once_recorded(&cluster, present, false, &Tools::default()).await.unwrap().0,
             Compacted { revision: present, already: false }
         );
     });

@@ -1,6 +1,6 @@
 //! `compact`: drops the history of all keys before a revision. Repeating it changes nothing.
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_rules::options::typed;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::cluster::Cluster;
 use super::report::{Report, Results};
 use crate::act::locks::Wanted;
-use crate::act::maintenance::{Compacted, await_recording, compact};
+use crate::act::maintenance::{Compacted, await_recording, compact, not_reached};
 use crate::observe::Local;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,8 +30,9 @@ pub(super) async fn run(
     parameters: &Parameters,
     tools: &Tools,
 ) -> Result<Report> {
-    let (revision, physical) = (revision(&parameters.revision)?, parameters.physical);
+    let (requested, physical) = (revision(&parameters.revision)?, parameters.physical);
     let cluster = Cluster::reach(look).await?;
+    let revision = choose_revision(&cluster, requested).await?;
     let work = async |_| once_recorded(&cluster, revision, physical, tools).await;
     let (compacted, warning) = cluster.locks(unit).hold(Wanted::Maintenance, work).await?;
     let mut results = Results::from([
@@ -59,22 +60,28 @@ pub(super) fn revision(given: &Value) -> Result<Option<i64>> {
     number.map(Some).with_context(|| format!("revision: {given} is not a whole number above 0"))
 }
 
-/// Compacts up to this revision or the current one, once the backups' log has it. Otherwise it returns a warning too.
+/// The revision to compact: the requested one, or else the current one. Call this before taking a lock, because a lock
+/// is a write, which the change log needs seconds to record.
+pub(super) async fn choose_revision(cluster: &Cluster, requested: Option<i64>) -> Result<i64> {
+    let present = cluster.client.confirm_quorum().await.context("cannot read the current revision")?;
+    let revision = requested.unwrap_or(present);
+    ensure!(revision <= present, not_reached(revision, present));
+    Ok(revision)
+}
+
+/// Compacts up to this revision once the change log has it. If that takes too long, it also returns a warning.
 pub(super) async fn once_recorded(
     cluster: &Cluster,
-    revision: Option<i64>,
+    revision: i64,
     physical: bool,
     tools: &Tools,
 ) -> Result<(Compacted, Option<String>)> {
-    let present = cluster.client.confirm_quorum().await.context("cannot read the current revision")?;
-    let revision = revision.unwrap_or(present);
-    let needed = revision.min(present);
     let show_wait =
-        async || tools.progress(&format!("waiting for the change log to reach revision {needed}")).await;
-    let is_recorded = await_recording(needed, show_wait).await;
+        async || tools.progress(&format!("waiting for the change log to reach revision {revision}")).await;
+    let is_recorded = await_recording(revision, show_wait).await;
     let warning = (!is_recorded).then(|| {
         format!(
-            "the change log in the backup store has not reached revision {needed} and may now have a gap: run \
+            "the change log in the backup store has not reached revision {revision} and may now have a gap: run \
              the health action"
         )
     });

@@ -95,19 +95,21 @@ pub(super) async fn maintain(cluster: &Cluster, world: &World, tools: &Tools) ->
     let mut rolling = Rolling::new(cluster, world, tools);
     // Checked before anything changes: do not start what cannot be finished.
     targets(&rolling.observe_when_idle().await)?;
-    let work = async |grant| under_lock(cluster, rolling, &world.unit, grant, tools).await;
+    let revision = Box::pin(compact::choose_revision(cluster, None)).await?;
+    let work = async |grant| under_lock(cluster, rolling, revision, &world.unit, grant, tools).await;
     cluster.locks(&world.unit).hold(Wanted::Maintenance, work).await
 }
 
 async fn under_lock(
     cluster: &Cluster,
     mut rolling: Rolling<'_>,
+    revision: i64,
     unit: &UnitName,
     grant: Grant,
     tools: &Tools,
 ) -> Result<Maintained> {
     tools.progress("compacting").await;
-    let (compacted, warning) = compact::once_recorded(cluster, None, true, tools).await?;
+    let (compacted, warning) = Box::pin(compact::once_recorded(cluster, revision, true, tools)).await?;
     for member in targets(&rolling.observe_when_idle().await)?.members {
         space_is_freed_inside(&cluster.client_of(member)?).await?;
     }
@@ -116,13 +118,13 @@ async fn under_lock(
         Ok(()) | Err(StepError::Retry(_)) => {}
         Err(why) => bail!("cannot measure the compacted database: {why}; run the action again"),
     }
-    let Report { mut results, failure } = rolling.run(grant).await;
+    let Report { mut results, failure } = Box::pin(rolling.run(grant)).await;
     results.insert("revision".to_owned(), compacted.revision.to_string());
     results.extend(warning.map(|warning| ("warning".to_owned(), warning)));
     if failure.is_some() {
         return Ok(Maintained { report: Report { results, failure }, space: Space::PartlyFreed });
     }
-    let disarmed = disarm(cluster, unit, &mut results).await;
+    let disarmed = Box::pin(disarm(cluster, unit, &mut results)).await;
     Ok(Maintained { report: Report::ended(results, disarmed), space: Space::Freed })
 }
 

@@ -40,7 +40,7 @@ const ACTIONS: &[Row] = &[
     (&["compact", "revision=abc"], "revision: \"abc\" is not a whole number above 0"),
     (&["compact", "revision=0"], "revision: 0 is not a whole number above 0"),
     (&["compact", "revision=-3"], "revision: -3 is not a whole number above 0"),
-    (&["compact", "revision=99999"], "revision: 99999 has not been reached; the current revision is 2"),
+    (&["compact", "revision=99999"], "revision: 99999 has not been reached; the current revision is 1"),
     (
         &["recover-quorum", "without=x"],
         "without: x is not another unit of etcd; accepted: unit names, such as etcd/1,etcd/2",
