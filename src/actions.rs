@@ -50,6 +50,7 @@ use serde_json::{Map, Value};
 
 use self::call::{Call, Observed};
 use self::report::{Report, Results};
+use crate::observe::Scope;
 use crate::reconcile::remembered;
 
 /// Every action, by its name in `actions.yaml`, with its parameters.
@@ -124,6 +125,26 @@ impl Action {
         }
     }
 
+    /// How much of etcd the action's first observation covers.
+    fn scope(&self) -> Scope {
+        use Action::*;
+        match self {
+            CisBenchmark(_) | ListBackups(_) | ListChanges(_) | VerifyBackup(_) => Scope::OwnServer,
+            AlarmDisarm | AlarmList | Compact(_) | CreateBackup(_) | Snapshot(_) => Scope::Quorum,
+            Debug | Defrag(_) | Downgrade(_) | Install | ListClients | Maintain | Pause(_)
+            | RecoverQuorum(_) | RemoveOldData(_) | ReplaceData(_) | Restart(_) | RestoreKeys(_) | Resume
+            | Upgrade(_) => Scope::Members,
+            Checkup
+            | Health
+            | PackageClientCredentials(_)
+            | Restore(_)
+            | RetryChange
+            | RevokeClient(_)
+            | RotateCa(_)
+            | SnapUpgrade(_) => Scope::Everything,
+        }
+    }
+
     /// Whether the action needs the backup store's history to stay while it runs.
     fn reads_store(&self) -> bool {
         use Action::*;
@@ -143,8 +164,8 @@ impl Action {
         let moved = crate::moving_in::move_in();
         let observed = match self {
             // It must work whatever is wrong.
-            Action::Debug => Observed::without_juju(anyhow!("Juju was not asked")).await,
-            _ => moved.map(|()| Box::pin(call.observe()))?.await?,
+            Action::Debug => Observed::without_juju(anyhow!("Juju was not asked"), self.scope()).await,
+            _ => moved.map(|()| Box::pin(call.observe(self.scope())))?.await?,
         };
         if let Ok(world) = observed.world() {
             self.refuse_foreign_etcd(world)?;
@@ -185,7 +206,7 @@ impl Action {
         match self {
             Action::AlarmDisarm => alarms::disarm(&observed.local().await?).await,
             Action::AlarmList => alarms::list(&observed.local().await?).await,
-            Action::Checkup => Ok(checkup::run(call, observed.world()?).await),
+            Action::Checkup => Ok(checkup::run(call, observed.seen()?).await),
             Action::CisBenchmark(given) => cis_benchmark::run(observed.world()?, &given),
             Action::Compact(given) => {
                 compact::run(&context.unit, &observed.local().await?, &given, tools).await

@@ -24,7 +24,7 @@ use etcd_charm_rules::step::Step;
 use etcd_charm_rules::world::World;
 
 use crate::act::{self, StepError};
-use crate::observe;
+use crate::observe::{self, Observation, Scope};
 use crate::publish::{self, Published};
 
 /// After this time the operator is told which step is taking so long.
@@ -56,8 +56,8 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     }
     let tools = &hook.tools;
     let (world, reason) = loop {
-        let (world, reason) = settle(context, &event, tools).await?;
-        let (world, reason) = explained(world, reason).await;
+        let (observation, reason) = settle(context, &event, tools).await?;
+        let (world, reason) = explained(observation, reason).await;
         let reason = status::alarm_first(&world, reason);
         match publish::publish(world, reason, tools).await? {
             Published::Told(world, reason) => break (world, reason),
@@ -82,11 +82,11 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
 
 /// If members are in trouble, tries their ports and lets the rules word the status again. That can take seconds, which
 /// a run cannot afford after every step.
-async fn explained(world: World, reason: Reason) -> (World, Reason) {
+async fn explained(Observation { world, roll_call }: Observation, reason: Reason) -> (World, Reason) {
     if !world.needs_contacts() {
         return (world, reason);
     }
-    let world = observe::with_contacts(world).await;
+    let world = observe::with_contacts_after(world, &roll_call).await;
     let reason = match decide::next(&world) {
         Next::Done(reason) => reason,
         Next::Wait(waiting) => waiting.reason(),
@@ -95,8 +95,8 @@ async fn explained(world: World, reason: Reason) -> (World, Reason) {
     (world, reason)
 }
 
-/// Drives the loop, and returns the last observed world and the status to show.
-async fn settle(context: &Context, event: &Event, tools: &Tools) -> Result<(World, Reason)> {
+/// Drives the loop, and returns the last observation and the status to show.
+async fn settle(context: &Context, event: &Event, tools: &Tools) -> Result<(Observation, Reason)> {
     let read_juju = || Box::pin(observe::facts(context, event.clone(), tools));
     let mut facts = read_juju().await?;
     let begun = Instant::now();
@@ -104,7 +104,8 @@ async fn settle(context: &Context, event: &Event, tools: &Tools) -> Result<(Worl
     let mut has_awaited_backups = false;
     loop {
         let attempts = hook.begin_observation(begun.elapsed());
-        let world = observe::world(&facts, tools, attempts, decide::needs_old_records).await?;
+        let Observation { world, roll_call } =
+            observe::world(&facts, tools, attempts, Scope::Everything, decide::needs_old_records).await?;
         // Such a change restarts the members, so it must include the requests whose hooks are still queued.
         if grants::changes_requested_access(&world) && tools.forget_endpoint(Endpoint::EtcdClient.name()) {
             facts = read_juju().await?;
@@ -120,7 +121,7 @@ async fn settle(context: &Context, event: &Event, tools: &Tools) -> Result<(Worl
                 has_awaited_backups = true;
                 act::await_backup_report(verdict::is_given).await;
             }
-            Directive::Finish(reason) => return Ok((world, reason)),
+            Directive::Finish(reason) => return Ok((Observation { world, roll_call }, reason)),
             Directive::Observe => {}
             Directive::Sleep(sleep) => wait(sleep, &world, tools).await,
             Directive::ReadLog(step) => hook.abandon(&step, observe::log_excerpt().await),

@@ -2,11 +2,12 @@
 
 use anyhow::{Error, Result, anyhow, ensure};
 use etcd_charm_ports::juju::{Context, Tools};
+use etcd_charm_rules::decide::data::ownership;
 use etcd_charm_rules::event::Event;
 use etcd_charm_rules::world::{Host, World};
 
-use super::cluster::current_world;
-use crate::observe::{self, Facts, Local};
+use super::cluster::observation;
+use crate::observe::{self, Facts, Local, Observation, RollCall, Scope};
 use crate::reconcile;
 
 #[derive(Clone, Copy)]
@@ -21,6 +22,8 @@ pub(super) struct Call<'a> {
 pub(super) struct Seen {
     pub facts: Facts,
     pub world: World,
+    /// The members that were lost at that moment.
+    roll_call: RollCall,
 }
 
 /// What an action observes, once, at its start.
@@ -33,8 +36,8 @@ pub(super) enum Observed {
 
 impl Observed {
     /// Observes only this machine and its server.
-    pub async fn without_juju(why: Error) -> Observed {
-        Observed::WithoutJuju { why, local: Box::new(observe::local().await) }
+    pub async fn without_juju(why: Error, scope: Scope) -> Observed {
+        Observed::WithoutJuju { why, local: Box::new(observe::local(scope).await) }
     }
 
     /// The world and Juju's facts, or why Juju has not answered.
@@ -84,13 +87,28 @@ impl Seen {
     pub async fn local(&self) -> Result<Local> {
         let world = &self.world;
         if world.own_voter().is_some_and(|own| Some(own.cluster) == world.cluster()) {
-            return Ok(Local::from(world));
+            return Ok(self.cluster_view());
         }
-        observe::local().await
+        observe::local(Scope::Members).await
+    }
+
+    /// This machine, and etcd as the world has it.
+    pub fn cluster_view(&self) -> Local {
+        Local { roll_call: self.roll_call.clone(), ..Local::from(&self.world) }
+    }
+
+    /// The world with the members' ports and links. Call this before any change, sleep or lock.
+    pub async fn with_contacts(&self) -> World {
+        Box::pin(observe::with_contacts_after(self.world.clone(), &self.roll_call)).await
     }
 
     pub async fn of(facts: Facts, tools: &Tools) -> Result<Seen> {
-        Ok(Seen { world: current_world(&facts, tools).await?, facts })
+        Seen::within(Scope::Everything, facts, tools).await
+    }
+
+    async fn within(scope: Scope, facts: Facts, tools: &Tools) -> Result<Seen> {
+        let Observation { world, roll_call } = observation(&facts, scope, tools).await?;
+        Ok(Seen { facts, world, roll_call })
     }
 }
 
@@ -100,11 +118,17 @@ impl Call<'_> {
     }
 
     /// The observation at the start of an action. It is an error only if Juju answers and the machine cannot be read.
-    pub async fn observe(self) -> Result<Observed> {
-        Ok(match self.facts().await {
-            Ok(facts) => Observed::WithJuju(Box::new(Seen::of(facts, self.tools).await?)),
-            Err(why) => Observed::without_juju(why).await,
-        })
+    pub async fn observe(self, scope: Scope) -> Result<Observed> {
+        let facts = match self.facts().await {
+            Ok(facts) => facts,
+            Err(why) => return Ok(Observed::without_juju(why, scope).await),
+        };
+        let mut seen = Seen::within(scope, facts, self.tools).await?;
+        // The advice about data that is not this unit's depends on whether the other members still serve.
+        if scope == Scope::OwnServer && ownership::foreign(&seen.world).is_some() {
+            seen = Seen::within(Scope::Quorum, seen.facts, self.tools).await?;
+        }
+        Ok(Observed::WithJuju(Box::new(seen)))
     }
 
     /// Asks Juju again too: leadership and the units may have changed during slow work.

@@ -16,12 +16,11 @@ use etcd_charm_rules::world::comparison::Verdict;
 use etcd_charm_rules::world::{Reading, World};
 
 use super::backups::Opened;
-use super::call::Call;
+use super::call::{Call, Seen};
 use super::cluster::own_client;
 use super::health::UnitStatus;
 use super::report::{Report, Results};
 use super::{comparing, usage};
-use crate::observe;
 use crate::reconcile::remembered;
 
 /// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2 and Ceph.
@@ -33,8 +32,8 @@ const LISTING: Duration = Duration::from_secs(300);
 /// Enough to scan a cached database of several GiB.
 const USAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
-    let tools = call.tools;
+pub(super) async fn run(call: Call<'_>, seen: &Seen) -> Report {
+    let (tools, world) = (call.tools, &seen.world);
     let data = world.host.disk.place.data.clone();
     let store = super::backups::settings(&world.host).and_then(|settings| settings.location.directory());
     let store = store.map(str::to_owned);
@@ -55,7 +54,7 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         stored(world, tools),
         Box::pin(missing_keys(world)),
         kubernetes(world),
-        Box::pin(observe::with_contacts(world.clone()))
+        seen.with_contacts()
     );
     // The comparison may have changed what the rules know about the members' data.
     let world =
@@ -103,8 +102,7 @@ fn has_news(verdict: &Verdict, before: &World) -> bool {
 }
 
 async fn look_again(call: Call<'_>) -> Result<World> {
-    let world = Box::pin(call.look_again()).await?.world;
-    Ok(Box::pin(observe::with_contacts(world)).await)
+    Ok(Box::pin(call.look_again()).await?.with_contacts().await)
 }
 
 /// Counts all of this application's objects that hold data. Damaged and unfinished ones give it away too.

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use etcd_charm_ports::etcd::{Client, ClusterId, Credentials, Member, MemberStatus};
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_rules::decide;
-use etcd_charm_rules::world::{Attempts, Health, Host, OwnServer, World};
+use etcd_charm_rules::world::{Attempts, Health, Host, Membership, OwnServer, World};
 
 use crate::act::locks::Locks;
-use crate::observe::{self, Facts, Local};
+use crate::observe::{self, Facts, Local, Observation, Scope};
 use crate::servers::Servers;
 
 /// After losing its raft leader a cluster elects a new one within this time, if it can.
-pub(super) const ELECTION: Duration = Duration::from_secs(2);
+const ELECTION: Duration = Duration::from_secs(2);
 
 pub(super) const NO_CERTIFICATES: &str = "this unit has no certificates yet; relate etcd to a certificate \
     provider and wait until the unit is active";
@@ -34,22 +34,23 @@ impl Cluster {
     pub async fn reach(look: &Local) -> Result<Cluster> {
         let credentials = look.host.client_credentials().context(NO_CERTIFICATES)?;
         let status = look.etcd.own_server.status();
-        if status.is_some_and(|status| !status.learner)
-            && let Ok(client) = own_client(&look.host, None).await
-        {
-            return Ok(Cluster { client, credentials });
-        }
         let cluster = status.map(|status| status.cluster);
-        let servers = Servers::remembered(&look.host, look.etcd.membership.last_known(), cluster);
-        if servers.others.is_empty()
-            && let Some(why) = why_silent(&look.etcd.own_server)
-        {
-            bail!("{why}");
+        let mut servers = Servers::remembered(&look.host, look.etcd.membership.last_known(), cluster);
+        if let Some(why) = why_silent(&look.etcd.own_server) {
+            ensure!(!servers.others.is_empty(), why);
+            servers.own.clear();
         }
-        let mut reached = servers.other_voter(&credentials).await;
-        if reached.is_err() {
-            tokio::time::sleep(ELECTION).await;
-            reached = servers.other_voter(&credentials).await;
+        let search = async || match servers.own_voter(&credentials).await {
+            Ok(client) => Ok(client),
+            Err(_) => servers.other_voter(&credentials).await.map_err(|error| error.to_string()),
+        };
+        let mut reached = match &look.etcd.membership {
+            // The observation was the first search.
+            Membership::Unconfirmed { cause, .. } => Err(cause.clone()),
+            Membership::Confirmed(_) | Membership::NobodyToAsk => search().await,
+        };
+        if reached.is_err() && await_election(look).await {
+            reached = search().await;
         }
         let client = reached.map_err(|error| {
             anyhow!(
@@ -110,9 +111,25 @@ impl Cluster {
     }
 }
 
+/// Gives the members time for an election, if a majority accepts connections. Returns whether it has, so that a second
+/// search for the quorum may succeed.
+pub(super) async fn await_election(look: &Local) -> bool {
+    if !look.roll_call.may_elect(&look.etcd).await {
+        return false;
+    }
+    tracing::debug!("no member has confirmed a quorum; waiting for an election");
+    tokio::time::sleep(ELECTION).await;
+    true
+}
+
 /// The world as a hook would find it before its first step.
 pub(super) async fn current_world(facts: &Facts, tools: &Tools) -> Result<World> {
-    observe::world(facts, tools, &Attempts::default(), decide::needs_old_records).await
+    Ok(observation(facts, Scope::Everything, tools).await?.world)
+}
+
+/// As much of that world as the `scope` covers.
+pub(super) async fn observation(facts: &Facts, scope: Scope, tools: &Tools) -> Result<Observation> {
+    Box::pin(observe::world(facts, tools, &Attempts::default(), scope, decide::needs_old_records)).await
 }
 
 /// This unit's own server, if it is part of a quorum.

@@ -24,7 +24,7 @@ use time::OffsetDateTime;
 use super::redact::redact;
 use super::report::{HOME, Report, Results, hand_out};
 use super::{alarms, cluster};
-use crate::observe::{self, Local};
+use crate::observe::Local;
 use crate::servers::Servers;
 
 /// Lines of each service's log.
@@ -167,7 +167,7 @@ async fn members(look: &Local) -> String {
         Membership::NobodyToAsk => "no member is known\n".to_owned(),
     };
     for member in look.etcd.membership.last_known() {
-        let status = observe::status_of(member, &look.host).await;
+        let status = look.status_of(member).await;
         let health = look.etcd.health.get(&member.id);
         text += &format!("\n{}: {health:?}\n{member:#?}\n{status:#?}\n", cluster::name(member));
     }
@@ -346,7 +346,7 @@ mod tests {
             0,
             &etcd_charm_rules::decide::rig::worlds::three()[..1],
         );
-        let mut look = Local { host: w.host, etcd: w.etcd };
+        let mut look = Local::from(&w);
         let path = "/var/lib/etcd-charm/kept/member.removed-1".to_owned();
         look.host.disk.kept.copies =
             vec![etcd_charm_rules::world::KeptCopy { path: path.clone(), bytes: 5, is_near: true }];

@@ -12,19 +12,19 @@ use anyhow::Result;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::decide::disasters::manual_restore;
 use etcd_charm_rules::decide::reports::diagnosis::Diagnosis;
-use etcd_charm_rules::world::{Health, Membership, World};
+use etcd_charm_rules::world::{Health, Membership};
 
 pub(super) use self::unit_status::UnitStatus;
 use super::call::{Call, Observed};
 use super::report::{Report, Results};
 use super::{alarms, cluster};
-use crate::observe::{self, Local};
+use crate::observe::Local;
 
 /// While Juju does not answer, the action reports what this machine alone can tell.
-pub(super) async fn run(call: Call<'_>, mut observed: Observed) -> Result<Report> {
-    let look = observation::look(&mut observed, call.tools).await?;
+pub(super) async fn run(call: Call<'_>, observed: Observed) -> Result<Report> {
+    let (look, seen) = observation::look(observed, call.tools).await?;
     let (world, answers, measured) = tokio::join!(
-        with_contacts(observed),
+        async { anyhow::Ok(seen?.with_contacts().await) },
         members::ask(&look),
         performance::measure(&look, &call.context.unit),
     );
@@ -84,10 +84,6 @@ pub(super) async fn status_only(tools: &Tools) -> Results {
         tools.progress(&format!("problem: {}", reported.message)).await;
     }
     status.results(None)
-}
-
-async fn with_contacts(observed: Observed) -> Result<World> {
-    Ok(observe::with_contacts(observed.into_seen()?.world).await)
 }
 
 fn without_juju(verdict: Option<&str>, error: &anyhow::Error) -> Diagnosis {
@@ -167,7 +163,7 @@ mod tests {
     #[test]
     fn a_joining_member_does_not_report_a_lost_quorum() {
         let w = settled(1, &[member(0, false), member(1, true)]);
-        let mut look = Local { host: w.host, etcd: w.etcd };
+        let mut look = Local::from(&w);
         look.etcd.membership = Membership::Unconfirmed { cause: String::new(), last_known: vec![] };
         let told = why_unhealthy(&look).unwrap();
         assert_eq!(told, "this unit's member is still joining; run the action on another unit");

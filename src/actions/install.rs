@@ -15,7 +15,7 @@ use super::report::{Report, Results};
 use crate::reconcile::fast_path;
 use crate::{act, observe};
 
-pub(super) async fn run(Seen { facts, world }: &Seen, tools: &Tools) -> Result<Report> {
+pub(super) async fn run(Seen { facts, world, .. }: &Seen, tools: &Tools) -> Result<Report> {
     if let Some(release) = &world.host.software.releases.current {
         bail!(
             "this unit runs etcd {} from bin-source, not from the snap; to install another etcd, change \

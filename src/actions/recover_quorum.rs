@@ -43,7 +43,7 @@ pub(super) async fn run(call: Call<'_>, mut seen: Seen, parameters: &Parameters)
         call.reconcile().await?;
         seen = call.look_again().await?;
     }
-    let Seen { facts, world } = once_answering(seen, tools).await?;
+    let Seen { facts, world, .. } = once_answering(seen, tools).await?;
     let world = observe::with_contacts(world).await;
     let is_alone =
         world.members().is_some_and(|members| members.len() == 1) && world.host.half_done().is_none();

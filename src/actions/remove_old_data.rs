@@ -84,7 +84,7 @@ mod tests {
 
     fn with_copy(path: &Path) -> Local {
         let w = settled(0, &three());
-        let mut look = Local { host: w.host, etcd: w.etcd };
+        let mut look = Local::from(&w);
         let copy = KeptCopy { path: path.display().to_string(), bytes: 5 << 20, is_near: true };
         look.host.disk.kept = Kept { copies: vec![copy], percent: 1 };
         look
@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn the_snapshot_from_before_an_upgrade_is_needed_until_its_end() {
         let w = settled(0, &three());
-        let mut look = Local { host: w.host, etcd: w.etcd };
+        let mut look = Local::from(&w);
         let versions = ["3.5.33", "3.4.23"].map(|version| version.parse().unwrap());
         look.etcd.versions = three().iter().map(|member| member.id).zip(versions).collect();
         assert!(why_needed(&look).unwrap().ends_with("finish the upgrade first"));

@@ -72,7 +72,7 @@ impl Default for Parameters {
 
 pub(super) async fn run(
     call: Call<'_>,
-    Seen { facts, world }: Seen,
+    Seen { facts, world, .. }: Seen,
     parameters: &Parameters,
 ) -> Result<Report> {
     let tools = call.tools;

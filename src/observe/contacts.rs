@@ -1,17 +1,15 @@
 //! Tries both ports of every other unit and member.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use etcd_charm_ports::etcd::{Credentials, PortAnswer, probe};
+use etcd_charm_ports::etcd::{Credentials, PORT_TIMEOUT, PortAnswer, probe};
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::paths::port_trust::{MEMBER, PEERS};
 use etcd_charm_rules::world::contact::{Contact, Target, targets};
 use etcd_charm_rules::world::{Host, Reading, Service, World};
 use futures_util::future::join_all;
 
-/// A machine that is up accepts or refuses a connection at once. This leaves time to repeat a lost packet.
-const PATIENCE: Duration = Duration::from_secs(3);
+use super::RollCall;
 
 /// What this unit shows at each port. Without credentials, a port is only connected to.
 #[derive(Default)]
@@ -20,11 +18,23 @@ pub(super) struct Shown {
     peer: Option<Credentials>,
 }
 
+impl Shown {
+    /// The certificates that the charm and its member use.
+    pub(super) fn of(host: &Host) -> Shown {
+        Shown { client: host.client_credentials(), peer: member_credentials(host) }
+    }
+}
+
 /// This world, with what the others' ports answer to the certificates that the charm and its member use, and
 /// with the links between the members.
-pub async fn with_contacts(mut world: World) -> World {
-    let shown = Shown { client: world.host.client_credentials(), peer: member_credentials(&world.host) };
-    world.etcd.contacts = Reading::Known(contacts(&world, &shown).await);
+pub async fn with_contacts(world: World) -> World {
+    Box::pin(with_contacts_after(world, &RollCall::default())).await
+}
+
+/// [`with_contacts`] for a world that has just been observed. The members that its `roll_call` finds lost are not
+/// waited for again.
+pub async fn with_contacts_after(mut world: World, roll_call: &RollCall) -> World {
+    world.etcd.contacts = Reading::Known(contacts(&world, &Shown::of(&world.host), roll_call).await);
     world.etcd.links = super::links_now(&world).await;
     super::links::drop_stale(&mut world).await;
     if world.members().is_none() && world.host.server.service == Service::Running {
@@ -42,23 +52,26 @@ pub(super) async fn is_loading(host: &Host) -> bool {
     let Some(url) = host.valid_config().and_then(|file| file.initial_advertise_peer_urls.first()) else {
         return false;
     };
-    probe(url, member_credentials(host).as_ref(), PATIENCE).await == PortAnswer::Mute
+    probe(url, member_credentials(host).as_ref(), PORT_TIMEOUT).await == PortAnswer::Mute
 }
 
 /// The answers, by member name.
-pub(super) async fn contacts(world: &World, shown: &Shown) -> BTreeMap<String, Contact> {
-    let tried =
-        targets(world).into_iter().map(|(name, target)| async move { (name, contact(target, shown).await) });
-    join_all(tried).await.into_iter().collect()
+pub(super) async fn contacts(
+    world: &World,
+    shown: &Shown,
+    roll_call: &RollCall,
+) -> BTreeMap<String, Contact> {
+    let try_ports = async |(name, target)| (name, roll_call.contact(target, shown).await);
+    join_all(targets(world).into_iter().map(try_ports)).await.into_iter().collect()
 }
 
-async fn contact(target: Target, shown: &Shown) -> Contact {
+pub(super) async fn contact(target: Target, shown: &Shown) -> Contact {
     let (client, peer, next_peer, previous_peer, elsewhere) = tokio::join!(
-        probe(&target.client, shown.client.as_ref(), PATIENCE),
-        probe(&target.peer, shown.peer.as_ref(), PATIENCE),
-        async { Some(probe(target.next_peer.as_ref()?, shown.peer.as_ref(), PATIENCE).await) },
-        async { Some(probe(target.previous_peer.as_ref()?, None, PATIENCE).await) },
-        join_all(target.elsewhere.iter().map(|url| probe(url, None, PATIENCE))),
+        probe(&target.client, shown.client.as_ref(), PORT_TIMEOUT),
+        probe(&target.peer, shown.peer.as_ref(), PORT_TIMEOUT),
+        async { Some(probe(target.next_peer.as_ref()?, shown.peer.as_ref(), PORT_TIMEOUT).await) },
+        async { Some(probe(target.previous_peer.as_ref()?, None, PORT_TIMEOUT).await) },
+        join_all(target.elsewhere.iter().map(|url| probe(url, None, PORT_TIMEOUT))),
     );
     let answers_elsewhere = elsewhere.iter().any(|answer| *answer != PortAnswer::Silent);
     Contact { target, client, peer, next_peer, previous_peer, answers_elsewhere }

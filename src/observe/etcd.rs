@@ -14,14 +14,18 @@ use etcd_charm_ports::etcd::{
 };
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::world::contact::{Target, targets_among};
+use etcd_charm_rules::world::history::why_doubted;
 use etcd_charm_rules::world::links::Links;
 use etcd_charm_rules::world::quorum::quorum;
 use etcd_charm_rules::world::{
-    Data, Etcd, FullDatabase, Health, Host, Membership, OwnServer, Peers, Reading, Service, V2Store, World,
+    Data, Etcd, FullDatabase, Health, Host, JujuFacts, Membership, OwnServer, Peers, Reading, Service,
+    V2Store, World,
 };
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
+use super::{RollCall, Scope};
 use crate::servers::{ClusterLock, Servers};
 
 /// A healthy server answers in milliseconds, even on a busy machine.
@@ -31,10 +35,34 @@ const LAG_MAX: Duration = Duration::from_secs(4);
 /// With this many raft entries, a slow disk outweighs the time that it takes to connect.
 const RACE_ENTRIES: usize = 5;
 
-/// Why the members that another unit's server has confirmed do not count, if so.
-type Doubt<'a> = &'a dyn Fn(&[Member]) -> Option<String>;
+/// What one observation of etcd starts from.
+#[derive(Clone, Copy)]
+pub(super) struct Viewpoint<'a> {
+    pub host: &'a Host,
+    /// `None` if Juju was not asked.
+    pub juju: Option<&'a JujuFacts>,
+    pub scope: Scope,
+    pub roll_call: &'a RollCall,
+}
 
-pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Etcd {
+impl Viewpoint<'_> {
+    /// Why the members that another unit's server has confirmed do not count, if so.
+    fn doubt(self, members: &[Member]) -> Option<String> {
+        why_doubted(self.juju?, self.host, members)
+    }
+
+    /// Where to try the other units, and the members that this unit's server remembers.
+    async fn targets(self, own: Option<Client>) -> Vec<Target> {
+        let members = remembered(own.as_ref()).await;
+        match self.juju {
+            Some(juju) => targets_among(juju, &members).into_values().collect(),
+            None => members.iter().filter_map(Target::of).collect(),
+        }
+    }
+}
+
+pub(super) async fn look(viewpoint: Viewpoint<'_>, servers: &Servers) -> Etcd {
+    let Viewpoint { host, roll_call, .. } = viewpoint;
     let unasked = Etcd {
         own_server: OwnServer::Down,
         membership: Membership::NobodyToAsk,
@@ -56,12 +84,37 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         v2_store: V2Store::not_asked(),
     };
     let Some(credentials) = host.client_credentials() else { return unasked };
-    let (own_server, own) = knock(host, servers, &credentials).await;
+    let (own_server, own) = Box::pin(knock(host, servers, &credentials)).await;
+    if viewpoint.scope == Scope::OwnServer {
+        let cause = "the members were not asked".to_owned();
+        let alarms = Reading::Unknown(cause.clone());
+        let membership = Membership::Unconfirmed { cause, last_known: Vec::new() };
+        return Etcd { own_server, membership, alarms, ..unasked };
+    }
+    let requests = ask_cluster(viewpoint, servers, &credentials, Etcd { own_server, ..unasked }, own.clone());
+    roll_call.during(Box::pin(requests), Box::pin(viewpoint.targets(own)), host).await
+}
+
+/// Adds the cluster's responses to what is `known` about this unit's server, for which `own` is the client.
+async fn ask_cluster(
+    viewpoint: Viewpoint<'_>,
+    servers: &Servers,
+    credentials: &etcd::Credentials,
+    known: Etcd,
+    own: Option<Client>,
+) -> Etcd {
+    let (own_server, roll_call) = (&known.own_server, viewpoint.roll_call);
     let (membership, asked, permission) =
-        membership(&own_server, own.clone(), servers, &credentials, doubt).await;
-    let cluster = counting(servers, &own_server);
-    let answers =
-        Box::pin(answers(&membership, cluster, own_server.status().cloned().zip(own), &credentials));
+        Box::pin(membership(own_server, own.clone(), servers, credentials, viewpoint)).await;
+    let is_confirmed = matches!(membership, Membership::Confirmed(_));
+    let cluster = counting(servers, own_server);
+    let answers = Box::pin(async {
+        if viewpoint.scope < Scope::Members {
+            return Default::default();
+        }
+        answers(&membership, cluster, own_server.status().cloned().zip(own), credentials, roll_call).await
+    });
+    let alarms = Box::pin(alarms(asked.as_ref(), &membership, roll_call));
     let recorded = async {
         match (&asked, cluster, permission) {
             (Some(client), Some(cluster), Permission::Granted) => {
@@ -70,9 +123,9 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
             _ => Ok(None),
         }
     };
-    let in_quorum = asked.clone().filter(|_| matches!(membership, Membership::Confirmed(_)));
+    let in_quorum = asked.clone().filter(|_| is_confirmed);
     let ((health, statuses), mut alarms, recorded, earlier_holder) =
-        tokio::join!(answers, alarms(asked.clone()), recorded, Box::pin(restart_holder(in_quorum.as_ref())));
+        tokio::join!(answers, alarms, Box::pin(recorded), Box::pin(restart_holder(in_quorum.as_ref())));
     let divergence = recorded.unwrap_or_else(|error| {
         alarms = Reading::Unknown(error.to_string());
         None
@@ -85,11 +138,12 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
     let has_unhealthy = health.values().any(|health| *health != Health::Healthy);
     // Asking a member that is down takes long enough for a restart to begin or to end.
     let later_holder = Box::pin(restart_holder(in_quorum.as_ref().filter(|_| has_unhealthy))).await;
-    let maintained_by = maintained_by(asked.filter(|_| has_unhealthy)).await;
+    // Like the alarms, the lock can be read only through a quorum.
+    let may_have_quorum = is_confirmed || alarms.known().is_some();
+    let maintained_by = Box::pin(maintained_by(asked.filter(|_| has_unhealthy && may_have_quorum))).await;
     let mut healthy = statuses.values().filter(|status| health.get(&status.member) == Some(&Health::Healthy));
     Etcd {
         raft_leader: healthy.find_map(|status| status.raft_leader),
-        own_server,
         health,
         versions: statuses.iter().map(|(id, status)| (*id, status.version.clone())).collect(),
         largest_database_bytes: statuses.values().filter_map(|one| one.db_size_bytes.try_into().ok()).max(),
@@ -101,7 +155,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         restart_holders: earlier_holder.into_iter().chain(later_holder).collect(),
         membership,
         permission,
-        ..unasked
+        ..known
     }
 }
 
@@ -219,7 +273,7 @@ async fn membership(
     own: Option<Client>,
     servers: &Servers,
     credentials: &etcd::Credentials,
-    doubt: Doubt<'_>,
+    viewpoint: Viewpoint<'_>,
 ) -> (Membership, Option<Client>, Permission) {
     let cluster = counting(servers, own_server);
     let (own_counts, is_learner) = match own_server.status() {
@@ -238,16 +292,21 @@ async fn membership(
         return (Membership::NobodyToAsk, None, Permission::Granted);
     }
     if !servers.others.is_empty() {
-        match confirmed_by_another(servers.others.clone(), cluster, credentials, doubt).await {
+        match confirmed_by_another(servers.others.clone(), cluster, credentials, viewpoint).await {
             Ok(found) => return found,
             Err(why) => cause = why,
         }
     }
-    let last_known = match &own {
+    let last_known = remembered(own.as_ref()).await;
+    (Membership::Unconfirmed { cause, last_known }, own, Permission::Granted)
+}
+
+/// The members that this unit's server lists, even without a quorum.
+async fn remembered(own: Option<&Client>) -> Vec<Member> {
+    match own {
         Some(client) => client.members().await.unwrap_or_default(),
         None => Vec::new(),
-    };
-    (Membership::Unconfirmed { cause, last_known }, own, Permission::Granted)
+    }
 }
 
 /// The first confirmation that is not in doubt. If there is none, a doubt explains more than an error.
@@ -255,15 +314,17 @@ async fn confirmed_by_another(
     mut urls: Vec<String>,
     cluster: Option<ClusterId>,
     credentials: &etcd::Credentials,
-    doubt: Doubt<'_>,
+    viewpoint: Viewpoint<'_>,
 ) -> Result<(Membership, Option<Client>, Permission), String> {
     let mut doubted: Option<String> = None;
     // Each round takes one URL away, and fails if none is left.
     loop {
         let failed = |error: etcd::Error| doubted.clone().unwrap_or_else(|| error.to_string());
-        let client = etcd::reach(&urls, credentials, cluster).await.map_err(failed)?;
+        let until_lost = |url| viewpoint.roll_call.until_lost(url);
+        let client =
+            etcd::reach_unless_lost(&urls, credentials, cluster, until_lost).await.map_err(failed)?;
         let found = confirmed(client.clone()).await.map_err(failed)?;
-        let Some(why) = doubt(found.0.last_known()) else { return Ok(found) };
+        let Some(why) = viewpoint.doubt(found.0.last_known()) else { return Ok(found) };
         urls.retain(|url| url != client.endpoint());
         doubted = Some(format!("{}: {why}", client.endpoint()));
     }
@@ -282,10 +343,11 @@ async fn answers(
     cluster: Option<ClusterId>,
     own: Option<(MemberStatus, Client)>,
     credentials: &etcd::Credentials,
+    roll_call: &RollCall,
 ) -> (BTreeMap<MemberId, Health>, BTreeMap<MemberId, MemberStatus>) {
     let members = membership.last_known();
     let answer = async |status: MemberStatus, client: Client| {
-        (judge(&status, &client, membership).await, Some(status))
+        (Box::pin(judge(&status, &client, membership)).await, Some(status))
     };
     let unhealthy = |why: &str| (Health::Unhealthy(why.to_owned()), None);
     let own_id = own.as_ref().map(|(status, _)| status.member);
@@ -297,13 +359,13 @@ async fn answers(
     let asked = others.map(async |member| {
         let health = match member.client_urls.first() {
             None => unhealthy("has not started"),
-            Some(url) => match ask_status(url, credentials).await {
-                Ok((status, client)) => match stranger(&status, member, cluster) {
+            Some(url) => match roll_call.unless_lost(url, Box::pin(ask_status(url, credentials))).await {
+                Some(Ok((status, client))) => match stranger(&status, member, cluster) {
                     Some(who) => unhealthy(&format!("unreachable, because {who} responds at its address")),
                     None => answer(status, client).await,
                 },
-                Err(etcd::Error::Denied) => unhealthy("does not report its status"),
-                Err(_) => unhealthy("unreachable"),
+                Some(Err(etcd::Error::Denied)) => unhealthy("does not report its status"),
+                Some(Err(_)) | None => unhealthy("unreachable"),
             },
         };
         (member.id, health)
@@ -337,7 +399,9 @@ pub async fn health_now(world: &World) -> BTreeMap<MemberId, Health> {
     }
     let (own_server, client) = knock(&world.host, &Servers::local(&world.host, None), &credentials).await;
     let own = own_server.status().cloned().zip(client);
-    Box::pin(answers(&world.etcd.membership, world.cluster(), own, &credentials)).await.0
+    Box::pin(answers(&world.etcd.membership, world.cluster(), own, &credentials, &RollCall::default()))
+        .await
+        .0
 }
 
 /// The member that applies a few raft entries first, or the first member if none does. Listing the alarms goes through
@@ -385,10 +449,17 @@ pub async fn voter_health(client: &Client) -> Health {
     insist(LAG_MAX, read).await.unwrap_or(Health::Lagging)
 }
 
-async fn alarms(client: Option<Client>) -> Reading<Vec<Alarm>> {
-    match client {
-        Some(client) => client.alarms().await.into(),
-        None => Reading::Unknown("no member can be reached".to_owned()),
+/// Listing the alarms goes through raft, so it needs a quorum.
+async fn alarms(
+    client: Option<&Client>,
+    membership: &Membership,
+    roll_call: &RollCall,
+) -> Reading<Vec<Alarm>> {
+    let Some(client) = client else { return Reading::Unknown("no member can be reached".to_owned()) };
+    let Membership::Unconfirmed { last_known, .. } = membership else { return client.alarms().await.into() };
+    match roll_call.unless_quorum_is_lost(last_known, Box::pin(client.alarms())).await {
+        Some(listed) => listed.into(),
+        None => Reading::Unknown("too many members do not respond".to_owned()),
     }
 }
 

@@ -7,13 +7,14 @@ use etcd_charm_rules::world::contact::Contact;
 use etcd_charm_rules::world::{Heard, World};
 use futures_util::future::join_all;
 
+use super::RollCall;
 use super::contacts::{Shown, contacts};
 use super::etcd::status_at;
 
 /// What they answer now.
 pub async fn heard(world: &World) -> Heard {
-    let nothing = Shown::default();
-    let (answers, contacts) = tokio::join!(answers(world), contacts(world, &nothing));
+    let (nothing, roll_call) = (Shown::default(), RollCall::default());
+    let (answers, contacts) = tokio::join!(answers(world), contacts(world, &nothing, &roll_call));
     let units = world.peers.visible().map(|(unit, _)| unit.clone());
     let database = world.host.disk.place.database();
     Heard {

@@ -19,7 +19,7 @@ use etcd_charm_rules::world::backups::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::remembered;
-use crate::observe;
+use crate::observe::{self, Scope};
 use crate::servers::Servers;
 
 /// Lost at every boot, as it should be: the first check afterwards is a full one.
@@ -104,7 +104,9 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     // After a hook that failed and was skipped, the last status may be older than what Juju has announced.
     let holds = |last: &LastCheck| last.valid_s.contains(&now_s) && remembered::has_note();
     let Some(last) = LastCheck::read().filter(holds) else { return false };
-    let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local()) else { return false };
+    let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local(Scope::Members)) else {
+        return false;
+    };
     let backups = look.host.daemons.backups.as_ref();
     if backups.is_some_and(|service| service.is_paused(now_s)) != last.are_backups_paused {
         return false;

@@ -23,7 +23,7 @@ async fn delete_own_keys(context: &Context) -> Result<()> {
     if StateFile::Owner.text()?.is_none() && StateFile::OwnRequest.text()?.is_none() {
         return Ok(());
     }
-    let host = observe::local().await?.host;
+    let host = observe::local(observe::Scope::OwnServer).await?.host;
     let model = context.model_uuid.as_deref().unwrap_or_default();
     match ownership::why_keys_stay(&host, &context.unit, model) {
         Some(why) => tracing::warn!("the private keys will remain on this machine: {why}"),

@@ -1,8 +1,41 @@
 //! The actions as an operator runs them.
 
-use crate::OLD;
+use serde_json::Value;
+
 use crate::incidents::assert_as_documented;
-use crate::sim::{Kind, Model};
+use crate::sim::{Kind, Model, SERVER_PID};
+use crate::{OLD, PRESENT};
+
+/// This outlasts an action's first search for the quorum, which takes 4.5 s.
+const FROZEN_S: u32 = 6;
+
+#[test]
+fn an_election_is_not_reported_as_a_lost_quorum() {
+    let model = Model::with_cluster(PRESENT, 2);
+    let saved = during_an_election(&model, "snapshot");
+    assert!(saved["snapshot"]["path"].is_string() && saved["snapshot"]["warning"].is_null(), "{saved}");
+    let checked = during_an_election(&model, "health");
+    assert!(!checked["what-was-found"].as_str().unwrap().contains("quorum"), "{checked}");
+}
+
+/// Runs an action on the raft leader, which steps down because the other member is frozen for a while. That member
+/// still accepts connections, and the two hold an election once it continues.
+fn during_an_election(model: &Model, action: &str) -> Value {
+    let units = model.units("etcd");
+    let leader = model.raft_leader(&units);
+    let follower = units.iter().find(|unit| **unit != leader).unwrap();
+    let term = || {
+        let answer: Value = serde_json::from_str(&model.etcdctl(&leader, "get any -w json")).unwrap();
+        answer["header"]["raft_term"].as_u64().unwrap()
+    };
+    let term_before = term();
+    model.harm(follower, &format!("kill -STOP {SERVER_PID}"));
+    let mut thaw = model.watch(follower, &format!("sleep {FROZEN_S}; kill -CONT {SERVER_PID}"));
+    let (results, _) = model.action(&leader, &[action]);
+    assert!(thaw.wait().unwrap().success());
+    assert!(term() > term_before, "there was no election");
+    results
+}
 
 /// Takes four healthy units, and kills two of their machines.
 pub fn health_tells_the_truth(model: &Model, kind: Kind) {

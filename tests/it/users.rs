@@ -26,8 +26,21 @@ fn the_users_of_an_operator_do_not_lock_the_charm_out(kind: Kind) {
     }
     assert_eq!(model.etcdctl("etcd/2", "--user root:secret get before --print-value-only"), "1\n");
     assert_eq!(model.etcdctl("etcd/1", "user list"), format!("{user}\nroot\n"));
+    an_action_that_needs_no_users_reads_none(&model);
     writer.stop(2 * RESTART_MS);
     model.assert_no_hook_failed();
+}
+
+fn an_action_that_needs_no_users_reads_none(model: &Model) {
+    let count = "curl -s --noproxy '*' http://127.0.0.1:2381/metrics | grep '^grpc_server_started_total.*\"UserGet\"'";
+    let units = model.units("etcd");
+    let reads = || Vec::from_iter(units.iter().map(|unit| model.shell(unit, count)));
+    let (leader, before) = (model.leader(), reads());
+    model.run_action(&leader, &["alarm-list"]);
+    model.run_action(&leader, &["upgrade", "check=true"]);
+    assert_eq!(reads(), before);
+    model.run_action(&leader, &["health"]);
+    assert_ne!(reads(), before);
 }
 
 /// Until it has a pair of its own, the charm uses the shared one.

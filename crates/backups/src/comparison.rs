@@ -3,14 +3,17 @@
 
 mod database_hashes;
 
+use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use etcd_charm_ports::etcd::{self, Client, ClusterId, Member, MemberId, MemberStatus};
+use etcd_charm_ports::etcd::{
+    self, Client, ClusterId, Member, MemberId, MemberStatus, PROMPT_RESPONSE, Presence,
+};
 use etcd_charm_rules::world::comparison::{
     Answer, Comparison, Contents, Divergence, RECORD_KEY, Record, Verdict,
 };
-use futures_util::future::join_all;
+use futures_util::future::{Either, join_all, select};
 
 use self::database_hashes::Hashes;
 
@@ -28,9 +31,26 @@ const CATCHING_UP: Duration = Duration::from_secs(10);
 )]
 pub struct OddMember;
 
+/// The error of a voter that has not responded, and whose ports neither accept nor refuse a connection.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct Lost(anyhow::Error);
+
+/// How often a lost voter is asked, if the others agree.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AskLost {
+    Once,
+    Twice,
+}
+
 /// Compares the voters of this client's cluster, and records the result.
 pub async fn run(client: &Client) -> Result<Comparison> {
-    scan(&Cluster::of(client).await?, PageCache::Unknown).await
+    scan(&Cluster::of(client).await?, PageCache::Unknown, AskLost::Twice).await
+}
+
+/// Like [`run`], but repeats no round only for a lost voter. Use it where no member is stopped or replaced as a result.
+pub async fn run_promptly(client: &Client) -> Result<Comparison> {
+    scan(&Cluster::of(client).await?, PageCache::Unknown, AskLost::Once).await
 }
 
 /// Like [`run`], but returns `None` without blocking any member if the voters' databases prove to be identical. Nothing
@@ -45,7 +65,7 @@ pub async fn run_unless_identical(client: &Client) -> Result<Option<Comparison>>
             PageCache::Unknown
         }
     };
-    scan(&cluster, cache).await.map(Some)
+    scan(&cluster, cache, AskLost::Twice).await.map(Some)
 }
 
 /// The cluster whose voters are compared.
@@ -75,16 +95,17 @@ enum PageCache {
     Unknown,
 }
 
-async fn scan(cluster: &Cluster, mut cache: PageCache) -> Result<Comparison> {
+async fn scan(cluster: &Cluster, mut cache: PageCache, ask_lost: AskLost) -> Result<Comparison> {
     let Cluster { id, client, voters } = cluster;
     let mut before = None;
     for _ in 0..ROUNDS_MAX {
-        let comparison = round(client, voters, cache).await;
+        let Round { comparison, without_lost } = round(client, voters, cache).await;
         cache = PageCache::Unknown;
         let verdict = comparison.verdict();
         let is_repeated = matches!((&before, &verdict), (Some(Verdict::Unknown(_)), Verdict::Unknown(_)))
             || before.as_ref() == Some(&verdict);
-        if verdict == Verdict::Same || is_repeated {
+        let agreement = if ask_lost == AskLost::Once { &without_lost } else { &comparison };
+        if agreement.verdict() == Verdict::Same || is_repeated {
             match record(client, *id, voters, &comparison).await {
                 // Callers treat an error as an unknown result, which prevents nothing.
                 Err(error) if matches!(verdict, Verdict::Diverged(_)) => {
@@ -109,20 +130,32 @@ struct Voter {
     second: i64,
 }
 
+/// The answers of one round.
+struct Round {
+    comparison: Comparison,
+    /// The same comparison without the voters that are lost.
+    without_lost: Comparison,
+}
+
 /// No sound member's second revision is below another's first. So the medians show who is behind or ahead, however much
 /// is written meanwhile, and a member that merely lags is waited for.
-async fn round(client: &Client, members: &[Member], cache: PageCache) -> Comparison {
+async fn round(client: &Client, members: &[Member], cache: PageCache) -> Round {
     let voters = join_all(members.iter().map(|member| Voter::reach(client, member, cache))).await;
     let voters = join_all(voters.into_iter().map(async |voter| voter?.read_again().await)).await;
     let revision = median(voters.iter().flatten().map(|voter| voter.first));
     let latest = median(voters.iter().flatten().map(|voter| voter.second));
-    let mut answers = Vec::new();
+    let (mut answers, mut without_lost) = (Vec::new(), Vec::new());
     // Hashing blocks a member's writes, so only one member hashes at a time.
     for (member, voter) in members.iter().zip(voters) {
         let answer = async { voter?.answer(revision, latest).await }.await;
-        answers.push((member.clone(), answer.map_err(|error| format!("{error:#}"))));
+        let is_lost = answer.as_ref().is_err_and(|error| error.is::<Lost>());
+        let answer = (member.clone(), answer.map_err(|error| format!("{error:#}")));
+        if !is_lost {
+            without_lost.push(answer.clone());
+        }
+        answers.push(answer);
     }
-    Comparison(answers)
+    Round { comparison: Comparison(answers), without_lost: Comparison(without_lost) }
 }
 
 fn median(revisions: impl Iterator<Item = i64>) -> i64 {
@@ -145,6 +178,21 @@ impl Connection {
         Ok(Connection { client: client.with_timeout(CATCHING_UP), status })
     }
 
+    /// Like [`Connection::open`], but tries the ports of a slow member meanwhile, and fails with [`Lost`] if it is lost.
+    async fn open_or_find_lost(client: &Client, member: &Member) -> Result<Connection> {
+        let opening = pin!(Connection::open(client, member));
+        let trying = pin!(async {
+            tokio::time::sleep(PROMPT_RESPONSE).await;
+            etcd::presence(member).await
+        });
+        let (opened, presence) = match select(opening, trying).await {
+            Either::Left((Ok(connection), _)) => return Ok(connection),
+            Either::Left((failed, trying)) => (failed, trying.await),
+            Either::Right((presence, opening)) => (opening.await, presence),
+        };
+        opened.map_err(|error| if presence == Presence::Lost { Lost(error).into() } else { error })
+    }
+
     /// The client for calls that read the whole database.
     fn for_hashing(&self) -> Client {
         self.client.clone().with_timeout(etcd::patience(self.status.db_size_bytes))
@@ -153,7 +201,7 @@ impl Connection {
 
 impl Voter {
     async fn reach(client: &Client, member: &Member, cache: PageCache) -> Result<Voter> {
-        let connection = Connection::open(client, member).await?;
+        let connection = Box::pin(Connection::open_or_find_lost(client, member)).await?;
         // A member with a hung disk fails this read, long before the next call would time out.
         connection.client.confirm_quorum().await?;
         if cache == PageCache::Unknown {
@@ -228,4 +276,29 @@ pub(crate) async fn ensure_sound(client: &Client) -> Result<()> {
         ensure_not_odd(Some(found), status.member)?;
     }
     ensure_not_odd(recorded(client, status.cluster, &client.members().await?).await?, status.member)
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_charm_ports::etcd::Credentials;
+
+    use super::*;
+
+    /// A connection to a URL without a port fails as one to a machine that is off does, and sends no packet.
+    #[tokio::test]
+    async fn only_a_voter_whose_ports_are_all_silent_is_left_out_as_lost() {
+        let at = |number, peer_url: &str| Member {
+            client_urls: vec!["https://lost".to_owned()],
+            peer_urls: vec![peer_url.to_owned()],
+            id: MemberId(number),
+            name: format!("etcd{number}"),
+            learner: false,
+        };
+        let voters = [at(0, "https://127.0.0.1:1"), at(1, "https://lost")];
+        let credentials = Credentials { ca_pem: vec![], cert_pem: vec![], key_pem: vec![] };
+        let client = Client::connect("https://127.0.0.1:1", &credentials).unwrap();
+        let Round { comparison, without_lost } = round(&client, &voters, PageCache::Unknown).await;
+        assert_eq!(comparison.0.len(), 2);
+        assert_eq!(without_lost.0, comparison.0[..1]);
+    }
 }

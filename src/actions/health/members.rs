@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 
 use crate::actions::cluster;
 use crate::actions::report::{Results, grouped};
-use crate::observe::{self, Local};
+use crate::observe::Local;
 
 const HEADINGS: [&str; 7] = ["Unit", "State", "Raft role", "Version", "In use", "On disk", "Quota used"];
 const UNKNOWN: &str = "-";
@@ -28,7 +28,7 @@ pub(super) async fn ask(look: &Local) -> Vec<Answer<'_>> {
     let has_alarm = look.etcd.alarms.known().is_some_and(|alarms| !alarms.is_empty());
     let has_data_trouble = has_alarm || look.etcd.divergence.is_some();
     let asked = look.etcd.membership.last_known().iter().map(|member| async move {
-        let status = observe::status_of(member, &look.host).await;
+        let status = look.status_of(member).await;
         Answer { member, health: look.etcd.health.get(&member.id), status, has_data_trouble }
     });
     join_all(asked).await

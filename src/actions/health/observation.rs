@@ -8,38 +8,54 @@ use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::world::{Etcd, Health, Membership};
 use futures_util::future::join_all;
 
-use crate::actions::call::Observed;
+use crate::actions::call::{Observed, Seen};
 use crate::actions::cluster;
-use crate::observe::{self, Local};
+use crate::observe::{self, Local, Scope};
 
 /// Time for a member to catch up after a restart or a network cut, when it serves no reads either.
 const CATCH_UP: Duration = Duration::from_secs(10);
 
-/// Returns this machine and etcd, and updates the world to match. There is no world while Juju does not answer.
-pub(super) async fn look(observed: &mut Observed, tools: &Tools) -> Result<Local> {
-    let Observed::WithJuju(seen) = observed else { return look_without_juju(observed.local().await?).await };
-    if !seen.world.etcd.is_all_well() {
-        // The reads only give the members time. They prove nothing, since any cluster may have served them.
-        reads(&Local::from(&seen.world)).await;
-        await_election(&seen.world.etcd).await;
-        seen.world = Box::pin(cluster::current_world(&seen.facts, tools)).await?;
+/// Returns this machine and etcd, and the matching world. There is no world while Juju does not answer.
+pub(super) async fn look(observed: Observed, tools: &Tools) -> Result<(Local, Result<Seen>)> {
+    let mut seen = match observed {
+        Observed::WithJuju(seen) => *seen,
+        Observed::WithoutJuju { why, local } => return Ok((look_without_juju((*local)?).await?, Err(why))),
+    };
+    let first = seen.cluster_view();
+    // The reads only give the members time. They prove nothing, since any cluster may have served them.
+    if give_time(&first).await.is_some() {
+        seen = Box::pin(Seen::of(seen.facts, tools)).await?;
     }
-    Ok(Local::from(&seen.world))
+    Ok((seen.cluster_view(), Ok(seen)))
 }
 
 /// Without the databags, only this unit's member is asked for the quorum, so the others' reads count too.
 async fn look_without_juju(first: Local) -> Result<Local> {
-    let reads = reads(&first).await;
-    await_election(&first.etcd).await;
-    let mut look = observe::local().await?;
+    let Some(reads) = give_time(&first).await else { return Ok(first) };
+    let mut look = observe::local(Scope::Members).await?;
     weigh(&mut look.etcd, &reads);
     Ok(look)
 }
 
-async fn await_election(etcd: &Etcd) {
-    if matches!(etcd.membership, Membership::Unconfirmed { .. }) {
-        tokio::time::sleep(cluster::ELECTION).await;
+/// Waits for an election and for slow members, and returns the [`reads`]. `None`: more time would change nothing.
+async fn give_time(look: &Local) -> Option<Vec<(MemberId, bool)>> {
+    let may_change = match &look.etcd.membership {
+        Membership::Confirmed(members) => {
+            let settled = join_all(members.iter().map(|member| is_healthy_or_lost(member, look))).await;
+            settled.contains(&false) || !look.etcd.has_no_alarms()
+        }
+        Membership::Unconfirmed { .. } => cluster::await_election(look).await,
+        Membership::NobodyToAsk => true,
+    };
+    if may_change { Some(reads(look).await) } else { None }
+}
+
+async fn is_healthy_or_lost(member: &Member, look: &Local) -> bool {
+    if look.etcd.health.get(&member.id) == Some(&Health::Healthy) {
+        return !member.learner;
     }
+    let Some(url) = member.client_urls.first() else { return false };
+    look.roll_call.is_lost(url).await
 }
 
 /// Whether each voter that follows the raft leader serves a read. It gets more time to catch up than in a hook.

@@ -83,7 +83,7 @@ pub(crate) async fn ensure_undisputed(client: &Client) -> Result<()> {
 
 /// Compares the members, and records any divergence for the hooks. A comparison without a result stops no backup.
 pub(crate) async fn find_divergence(client: &Client) -> Option<Divergence> {
-    let compared = Box::pin(comparison::run(client)).await;
+    let compared = Box::pin(comparison::run_promptly(client)).await;
     let comparison =
         compared.inspect_err(|error| tracing::warn!("cannot compare the members: {error:#}")).ok()?;
     let Verdict::Diverged(found) = comparison.verdict() else { return None };

@@ -81,7 +81,8 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
 /// A member that differs does no drill: it records no change log, and cannot tell which history is the cluster's.
 async fn compare_members(Taker { client, progress, .. }: Taker<'_>) -> Result<Comparison> {
     progress.say("comparing the members");
-    let comparison = Box::pin(comparison::run(client)).await.context("cannot compare the members")?;
+    let comparison =
+        Box::pin(comparison::run_promptly(client)).await.context("cannot compare the members")?;
     if let Verdict::Diverged(found) = comparison.verdict() {
         let words = format!("the members' data differs: {}", comparison.lines().replace('\n', "; "));
         tracing::error!("{words}");

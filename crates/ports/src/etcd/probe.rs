@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{CertificateError, ClientConfig, RootCertStore};
@@ -14,8 +15,14 @@ use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use super::client::Credentials;
+use super::member::Member;
 use super::url::host_of;
 use crate::network;
+
+/// A machine that is up accepts or refuses a connection at once. This leaves time to repeat a lost packet.
+pub const PORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// A healthy member responds well within this time, so its ports need to be tried only afterwards.
+pub const PROMPT_RESPONSE: Duration = Duration::from_millis(250);
 
 /// How far a connection got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
@@ -41,6 +48,30 @@ pub enum PortAnswer {
     /// Nothing was found wrong.
     #[display("open")]
     Open,
+}
+
+/// What a member's ports do with a new connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Presence {
+    /// At least one port accepts it.
+    Accepting,
+    /// No port accepts it, but the machine refuses it.
+    Refusing,
+    /// No port responds.
+    Lost,
+}
+
+/// Connects to all of a member's ports at the same time.
+pub async fn presence(member: &Member) -> Presence {
+    let urls = member.client_urls.iter().chain(&member.peer_urls);
+    let answers = join_all(urls.map(|url| probe(url, None, PORT_TIMEOUT))).await;
+    if answers.contains(&PortAnswer::Open) {
+        Presence::Accepting
+    } else if answers.contains(&PortAnswer::Refused) {
+        Presence::Refusing
+    } else {
+        Presence::Lost
+    }
 }
 
 /// Tries the port of this URL for at most `limit`. Without usable credentials it only connects.

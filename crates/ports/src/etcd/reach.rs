@@ -1,5 +1,6 @@
 //! Finds a working member among several endpoints.
 
+use std::future::pending;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -8,6 +9,7 @@ use super::Result;
 use super::client::{Client, Credentials};
 use super::error::Error;
 use super::member::ClusterId;
+use super::probe::PortAnswer;
 use crate::lists::distinct;
 
 /// A member that needs longer than this for one read is not the one to use.
@@ -21,12 +23,28 @@ pub async fn reach(
     credentials: &Credentials,
     cluster: Option<ClusterId>,
 ) -> Result<Client> {
+    reach_unless_lost(endpoints, credentials, cluster, |_| pending()).await
+}
+
+/// Like [`reach`], but stops waiting for an endpoint once the future that `until_lost` returns for it has ended.
+pub async fn reach_unless_lost<Lost: Future<Output = ()>>(
+    endpoints: &[String],
+    credentials: &Credentials,
+    cluster: Option<ClusterId>,
+    until_lost: impl Fn(String) -> Lost,
+) -> Result<Client> {
     let endpoints = distinct(endpoints, PartialEq::eq);
-    let mut probes: FuturesUnordered<_> = endpoints
-        .iter()
-        .enumerate()
-        .map(|(place, endpoint)| async move { (place, probe(endpoint, credentials, cluster).await) })
-        .collect();
+    let mut probes = FuturesUnordered::new();
+    for (place, endpoint) in endpoints.iter().enumerate() {
+        let lost = until_lost(endpoint.to_string());
+        probes.push(async move {
+            tokio::select! {
+                biased;
+                probed = probe(endpoint, credentials, cluster) => (place, probed.map_err(|error| error.to_string())),
+                () = lost => (place, Err(PortAnswer::Silent.to_string())),
+            }
+        });
+    }
     let mut causes = vec![String::new(); endpoints.len()];
     while let Some((place, probe)) = probes.next().await {
         match probe {

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use etcd_charm_ports::etcd::{PortAnswer, host_of, port_of, url};
+use etcd_charm_ports::etcd::{Member, PortAnswer, host_of, port_of, url};
 
-use super::World;
 use super::peer_move::is_new_address;
+use super::{JujuFacts, World};
 use crate::step::StepKind;
 
 /// Where to try a unit or a member.
@@ -23,6 +23,19 @@ pub struct Target {
     pub previous_peer: Option<String>,
     /// URLs at the further addresses of its unit, which may have moved.
     pub elsewhere: BTreeSet<String>,
+}
+
+impl Target {
+    /// The URLs that the cluster has for a member; `None` until it has started.
+    pub fn of(member: &Member) -> Option<Target> {
+        Some(Target {
+            client: member.client_urls.first()?.clone(),
+            peer: member.peer_urls.first()?.clone(),
+            next_peer: None,
+            previous_peer: None,
+            elsewhere: BTreeSet::new(),
+        })
+    }
 }
 
 /// What it has answered.
@@ -82,6 +95,12 @@ impl Contact {
         self.client != PortAnswer::Silent || self.peer != PortAnswer::Silent || self.answers_elsewhere
     }
 
+    /// Whether no port has responded, including those to or from which it moves.
+    pub fn is_lost(&self) -> bool {
+        let mut moving = self.next_peer.iter().chain(&self.previous_peer);
+        !self.is_there() && moving.all(|answer| *answer == PortAnswer::Silent)
+    }
+
     /// Whether no connection to its peer port can be opened.
     pub fn is_peer_port_closed(&self) -> bool {
         matches!(self.peer, PortAnswer::Silent | PortAnswer::Refused)
@@ -117,18 +136,16 @@ impl fmt::Display for Contact {
 
 /// Every other unit and member whose address is known, by member name. The cluster's own URLs go before a unit's.
 pub fn targets(w: &World) -> BTreeMap<String, Target> {
+    targets_among(w, w.last_known())
+}
+
+/// The [`targets`] while the world is still being observed.
+pub fn targets_among(w: &JujuFacts, members: &[Member]) -> BTreeMap<String, Target> {
     let client_port = w.options.as_ref().map_or(2379, |options| options.port);
     let peer_port = w.options.as_ref().map_or(2380, |options| options.management_port);
     let mut all = BTreeMap::new();
-    for member in w.last_known() {
-        if let (Some(client), Some(peer)) = (member.client_urls.first(), member.peer_urls.first()) {
-            let target = Target {
-                client: client.clone(),
-                peer: peer.clone(),
-                next_peer: None,
-                previous_peer: None,
-                elsewhere: BTreeSet::new(),
-            };
+    for member in members {
+        if let Some(target) = Target::of(member) {
             all.insert(member.name.clone(), target);
         }
     }
@@ -153,7 +170,7 @@ pub fn targets(w: &World) -> BTreeMap<String, Target> {
         let further = hosts.iter().filter(|host| !tried.contains(host));
         target.elsewhere = further.flat_map(|host| [url(host, client_port), url(host, peer_port)]).collect();
     }
-    all.remove(&w.member_name());
+    all.remove(&w.unit.member_name());
     all
 }
 
