@@ -193,6 +193,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::RemoveMember { member, reason } => membership::remove(*member, *reason, world, tools).await,
         Step::EndRecovery => Ok(Recovery::end()?),
         Step::LiftFence(number) => fence::lift(world, *number).await,
+        Step::LiftHold => fence::lift_hold(world).await,
         Step::ServeAlone { recovery, revision } => {
             Ok(rebuild()?.serve_alone(&mut recovery.clone(), *revision).await?)
         }

@@ -130,8 +130,8 @@ impl Action {
         use Action::*;
         match self {
             CisBenchmark(_) | ListBackups(_) | ListChanges(_) | VerifyBackup(_) => Scope::OwnServer,
-            AlarmDisarm | AlarmList | Compact(_) | CreateBackup(_) | Snapshot(_) => Scope::Quorum,
-            Debug | Defrag(_) | Downgrade(_) | Install | ListClients | Maintain | Pause(_)
+            AlarmList | Compact(_) | CreateBackup(_) | Snapshot(_) => Scope::Quorum,
+            AlarmDisarm | Debug | Defrag(_) | Downgrade(_) | Install | ListClients | Maintain | Pause(_)
             | RecoverQuorum(_) | RemoveOldData(_) | ReplaceData(_) | Restart(_) | RestoreKeys(_) | Resume
             | Upgrade(_) => Scope::Members,
             Checkup
@@ -204,7 +204,7 @@ impl Action {
     async fn dispatch(self, call: Call<'_>, observed: Observed) -> Result<Report> {
         let Call { context, tools, .. } = call;
         match self {
-            Action::AlarmDisarm => alarms::disarm(&observed.local().await?).await,
+            Action::AlarmDisarm => alarms::disarm(&observed).await,
             Action::AlarmList => alarms::list(&observed.local().await?).await,
             Action::Checkup => Ok(checkup::run(call, observed.seen()?).await),
             Action::CisBenchmark(given) => cis_benchmark::run(observed.world()?, &given),

@@ -14,6 +14,7 @@ mod inherited;
 mod juju;
 mod kept;
 mod links;
+mod old_members;
 mod place;
 mod roll_call;
 mod service;
@@ -197,6 +198,7 @@ pub async fn world(
         return Ok(Observation { world, roll_call });
     }
     if world.needs_links() {
+    world.etcd.silent_old_members = Box::pin(old_members::silent(&world)).await;
         world.etcd.links = links_now(&world).await;
     }
     if scope == Scope::Everything {

@@ -1,4 +1,5 @@
-//! Sets and lifts the fence that keeps a cluster from accepting writes while a restore replaces it.
+//! Sets and lifts the fence that keeps a cluster from accepting writes while a restore replaces it, and lifts the
+//! restored cluster's hold.
 
 use etcd_charm_ports::etcd::{Alarm, Error, Permission};
 use etcd_charm_rules::world::World;
@@ -18,4 +19,8 @@ pub async fn set(world: &World) -> Result<Permission, StepError> {
 
 pub(super) async fn lift(world: &World, number: u32) -> Result<(), StepError> {
     Ok(cluster(world).await?.disarm(&Alarm::fence(number)).await?)
+}
+
+pub(super) async fn lift_hold(world: &World) -> Result<(), StepError> {
+    Ok(cluster(world).await?.lift_hold().await?)
 }

@@ -1,9 +1,12 @@
 //! `alarm-list` and `alarm-disarm`: the cluster's alarms, typed and in etcdctl's format.
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use etcd_charm_ports::etcd::{Alarm, AlarmKind};
+use etcd_charm_ports::lists::distinct;
+use etcd_charm_rules::decide::disasters::hold;
 use etcd_charm_rules::world::Reading;
 
+use super::call::Observed;
 use super::cluster::Cluster;
 use super::report::{Report, Results};
 use crate::observe::Local;
@@ -18,10 +21,15 @@ pub(super) async fn list(look: &Local) -> Result<Report> {
     ])))
 }
 
-pub(super) async fn disarm(look: &Local) -> Result<Report> {
-    let cluster = Cluster::reach(look).await?;
+pub(super) async fn disarm(observed: &Observed) -> Result<Report> {
+    if let Some(why) = observed.world().ok().and_then(hold::why_not_disarm) {
+        bail!(why);
+    }
+    let cluster = Cluster::reach(&observed.local().await?).await?;
     let raised = cluster.client.alarms().await.context("cannot list the alarms")?;
-    disarm_all(&cluster, &raised).await?;
+    let others = Vec::from_iter(raised.iter().copied().filter(|alarm| !alarm.is_hold()));
+    disarm_all(&cluster, &others).await?;
+    cluster.client.lift_hold().await.context("cannot lift the hold on writes; run the action again")?;
     let left = cluster.client.alarms().await.context("cannot list the alarms again")?;
     let results = Results::from([
         ("disarmed".to_owned(), in_words(&raised)),
@@ -50,11 +58,12 @@ pub(super) async fn disarm_all(cluster: &Cluster, alarms: &[Alarm]) -> Result<()
 /// `NOSPACE on member 8e9e05c52164694d`, or `none`.
 pub(super) fn in_words(alarms: &[Alarm]) -> String {
     let words = alarms.iter().map(|alarm| match (alarm.fenced_by(), alarm.member) {
+        _ if alarm.is_hold() => "a hold on writes (set by a restore until the old members stop)".to_owned(),
         (Some(number), _) => format!("{} (set by a restore on unit {number} to block writes)", alarm.kind),
         (None, Some(member)) => format!("{} on member {member}", alarm.kind),
         (None, None) => alarm.kind.to_string(),
     });
-    let words: Vec<String> = words.collect();
+    let words = distinct(words, PartialEq::eq);
     if words.is_empty() { "none".to_owned() } else { words.join(", ") }
 }
 

@@ -2,7 +2,7 @@
 //! member, disarm. Each part is safe to repeat, and so is the whole.
 
 use anyhow::{Context as _, Result, bail};
-use etcd_charm_ports::etcd::{AlarmKind, patience, quota_bytes};
+use etcd_charm_ports::etcd::{Alarm, AlarmKind, patience, quota_bytes};
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_rules::decide::reports::checkup::Kubernetes;
 use etcd_charm_rules::world::World;
@@ -80,7 +80,7 @@ async fn percent_used(cluster: &Cluster, look: &Local) -> Option<u64> {
 
 pub(super) async fn maintain(cluster: &Cluster, world: &World, tools: &Tools) -> Result<Maintained> {
     let alarms = cluster.client.alarms().await.context("cannot list the alarms")?;
-    if alarms.iter().any(|alarm| alarm.fenced_by().is_some()) {
+    if alarms.iter().any(Alarm::is_set_by_restore) {
         bail!(
             "a restore is in progress: see juju status, and run this action again once the restore has \
              finished"

@@ -90,7 +90,7 @@ async fn confirm(world: &World, tools: &Tools, results: &mut Results) -> Result<
 async fn conclude(output: &str, world: &World, results: &mut Results) -> Result<()> {
     let client = voter(world).await?;
     let raised = alarms::of_kind(&client.alarms().await?, AlarmKind::Corrupt);
-    for alarm in raised.iter().filter(|alarm| alarm.fenced_by().is_none()) {
+    for alarm in raised.iter().filter(|alarm| !alarm.is_set_by_restore()) {
         client.disarm(alarm).await.context("cannot disarm the CORRUPT alarm; run the alarm-disarm action")?;
     }
     results.insert("output".to_owned(), output.to_owned());

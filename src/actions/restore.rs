@@ -2,7 +2,7 @@
 //!
 //! Everything is first checked and built beside the running server. Then the old cluster is fenced and the data
 //! is swapped, with a journal that lets any later run finish or undo it. Once the restored member serves, the
-//! other units are told and rejoin on their own. [`restore_plan`] decides.
+//! other units are told and rejoin on their own. [`restore_plan`] decides, and [`hold`] says when writes resume.
 
 mod attached;
 mod check;
@@ -18,14 +18,14 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::clients::Clients;
 use etcd_charm_backups::snapshot;
-use etcd_charm_backups::snapshot::restoring::swap;
+use etcd_charm_backups::snapshot::restoring::{swap, v3};
 use etcd_charm_ports::clock;
-use etcd_charm_ports::etcd::{Client, ClusterId, Permission};
+use etcd_charm_ports::etcd::{Client, ClusterId, Hold, Permission};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::retry::{insist, time_to_copy};
 use etcd_charm_rules::decide::access::users;
-use etcd_charm_rules::decide::disasters::manual_restore;
 use etcd_charm_rules::decide::disasters::restore_plan::{self, Fence, Swap, unfenced};
+use etcd_charm_rules::decide::disasters::{hold, manual_restore};
 use etcd_charm_rules::state::restore::{Journal, Phase};
 use etcd_charm_rules::world::{Data, World};
 use serde::{Deserialize, Serialize};
@@ -34,10 +34,9 @@ use self::attached::{Attached, Origin};
 use self::preflight::{Preflight, Prepared};
 use self::stored::StoredState;
 use super::backups::elsewhere::{self, Request};
-use super::call::Call;
+use super::call::{Call, Seen};
 use super::cluster::own_client;
 use super::report::{HOME, Report, Results, expanded, grouped, target};
-use crate::servers::ClusterLock;
 use crate::{act, observe, reconcile};
 
 /// A cluster that has just confirmed its quorum accepts the fence within this time, even through an election.
@@ -157,7 +156,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
 
     let world = call.look_again().await?.world;
     let kept = snapshot::name_before("restore", Path::new(&world.host.disk.place.data), clock::now_s())?;
-    let Swap { status, journal, fence } =
+    let Swap { status, journal, fence, hold } =
         restore_plan::swap(&world, &observe::heard(&world).await, &plan, kept, token)
             .map_err(|why| Error::msg(why).context("nothing was changed"))?;
     let journal = Journal { recipients: attached.recipients(), ..journal };
@@ -165,7 +164,9 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     journal.write()?;
     let exchanged = async {
         let exposed = set_fence(&world, fence, tools).await?;
-        exchange(&world, &journal, &plan.config, &data, bytes, tools).await.map(|()| exposed)
+        let hold = hold.as_ref().filter(|_| exposed.is_none());
+        let restored = Restored { config: &plan.config, data: &data, bytes, hold };
+        exchange(&world, &journal, restored, tools).await.map(|()| exposed)
     };
     let exchanged = exchanged.await;
     results.extend(attached.results(&plan, admitted.as_deref()));
@@ -176,8 +177,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
         // That lifts the fence.
         call.tell_what_stands_now().await;
     }
-    warnings.extend(exchanged?);
-    drop_restart_lock(&world).await;
+    let exposed = exchanged?;
     tell_others(call).await?;
     results.insert("summary".to_owned(), format!("Restored {summary}"));
     let optional = [
@@ -189,6 +189,10 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     Ok(Report::of(results))
 }
 
+    if hold.is_some() && exposed.is_none() {
+        results.extend(remaining_hold(call).await.map(|hold| ("restore.writes".to_owned(), hold)));
+    }
+    warnings.extend(exposed);
 /// What the operator has lost, has still to do, and can do about it.
 fn afterwards(world: &World, attached: &Attached, clients: &Clients, saved: Option<&Path>) -> Results {
     let others: Vec<String> = world.peers.existing().map(|(unit, _)| unit.to_string()).collect();
@@ -251,6 +255,18 @@ fn check_in_effect(journal: Option<&Journal>, leads: bool) -> Result<()> {
     Ok(())
 }
 
+/// What the restored cluster waits for before it accepts writes; `None` if its hold has been lifted already.
+async fn remaining_hold(call: Call<'_>) -> Option<String> {
+    match call.look_again().await {
+        Ok(Seen { world, .. }) if world.etcd.alarms.known().is_some() => {
+            Some(hold::status(&world)?.to_string())
+        }
+        _ => Some(
+            "the restored cluster may reject writes until the old members stop; see juju status".to_owned(),
+        ),
+    }
+}
+
 /// The directory in which the present data is saved first; `None` if that is not wanted, or there is no data. Fails if
 /// the data cannot be saved there.
 async fn place_for_old_data(world: &World, parameters: &Parameters) -> Result<Option<PathBuf>> {
@@ -304,30 +320,20 @@ async fn set_fence(world: &World, fence: Fence, tools: &Tools) -> Result<Option<
     Ok(Some(warning))
 }
 
-/// A snapshot that was saved during an upgrade contains the restart lock, with a lease of up to an hour.
-async fn drop_restart_lock(world: &World) {
-    let dropped = async {
-        let (client, name) = (own_client(&world.host, None).await?, ClusterLock::Restart.name());
-        let Some(holder) = client.lock_holder(name).await? else { return Ok(()) };
-        Ok::<_, Error>(client.release_lock(name, &holder).await?)
-    };
-    if let Err(error) = dropped.await {
-        tracing::warn!(%error, "could not check for a restart lock in the restored data; any such lock will \
-            expire with its lease");
-    }
+/// The member that a restore starts.
+struct Restored<'a> {
+    config: &'a str,
+    /// Its data directory.
+    data: &'a Path,
+    /// The size of its database.
+    bytes: u64,
+    hold: Option<&'a Hold>,
 }
 
-/// Puts the data directory `restored` into service with this configuration, or else the old data back.
-async fn exchange(
-    world: &World,
-    journal: &Journal,
-    config: &str,
-    restored: &Path,
-    bytes: u64,
-    tools: &Tools,
-) -> Result<()> {
+/// Puts the restored member into service, or else the old data back.
+async fn exchange(world: &World, journal: &Journal, restored: Restored<'_>, tools: &Tools) -> Result<()> {
     tools.progress("swapping in the restored data and starting etcd").await;
-    let error = match put_into_service(world, journal, config, restored, bytes).await {
+    let error = match put_into_service(world, journal, restored).await {
         Ok(cluster) => return journal.accept(cluster),
         Err(error) => error,
     };
@@ -344,18 +350,16 @@ async fn exchange(
     Err(error.context(format!("cannot restore; {outcome}")))
 }
 
-async fn put_into_service(
-    world: &World,
-    journal: &Journal,
-    config: &str,
-    restored: &Path,
-    bytes: u64,
-) -> Result<ClusterId> {
+async fn put_into_service(world: &World, journal: &Journal, restored: Restored<'_>) -> Result<ClusterId> {
+    let Restored { config, data, bytes, hold } = restored;
+    if let Some(hold) = hold {
+        v3::hold_writes(data, hold)?;
+    }
     swap::stop().await?;
     if world.host.config_text() != Some(config) {
         act::write_settings(config).context("cannot write etcd's configuration")?;
     }
-    swap::exchange(&journal.kept, &restored.join("member"))?;
+    swap::exchange(&journal.kept, &data.join("member"))?;
     swap::start().await?;
     let host = world.host.started_with(config);
     let served = act::first_answer(time_to_copy(bytes), async || {

@@ -80,6 +80,7 @@ pub(super) async fn look(viewpoint: Viewpoint<'_>, servers: &Servers) -> Etcd {
         raft_leader: None,
         contacts: Reading::Unknown("the ports were not checked".to_owned()),
         alarms: Reading::Unknown("this unit has no certificates yet".to_owned()),
+        silent_old_members: BTreeSet::new(),
         users: Reading::Unknown("not queried".to_owned()),
         v2_store: V2Store::not_asked(),
     };

@@ -38,6 +38,7 @@ mod elsewhere;
 mod endpoints;
 mod faults;
 mod fencing;
+mod holding;
 mod hostile;
 mod incidents;
 mod internal_authority;

@@ -10,6 +10,7 @@ use std::process::Command;
 
 #[cfg(target_arch = "x86_64")]
 mod bucket;
+mod busy;
 mod cluster;
 mod consumer;
 mod cos;

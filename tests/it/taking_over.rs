@@ -3,7 +3,6 @@
 mod client_view;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::Child;
 
 use serde_json::Value;
 
@@ -13,8 +12,6 @@ use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, given, test_char
 use crate::{OLD, OLD_ETCD, PRESENT, on_kinds};
 
 const COMMON: &str = "/var/snap/etcd/common";
-/// Makes a machine run a hook for as long as the test wants.
-const HELD: &str = "touch /tmp/held; until [ -e /tmp/go ]; do sleep 0.1; done";
 
 on_kinds!(a_running_cluster_is_taken_over_and_keeps_running: OLD; PRESENT);
 
@@ -30,7 +27,7 @@ fn a_running_cluster_is_taken_over_and_keeps_running(kind: Kind) {
 
     let leader = model.leader();
     let (held, first) = units.iter().partition::<Vec<_>, _>(|unit| (**unit == leader) == is_old(kind));
-    let holders: Vec<Child> = held.iter().map(|unit| hold(&model, unit)).collect();
+    let busy = Vec::from_iter(held.iter().map(|unit| model.keep_busy(unit)));
     take_over(&model);
     for unit in &first {
         model.wait_for(unit, Active, "Healthy with 3 known peers");
@@ -39,11 +36,10 @@ fn a_running_cluster_is_taken_over_and_keeps_running(kind: Kind) {
     // Now two charms run on one cluster.
     for unit in &held {
         assert!(!is_taken(&model, unit), "{unit}");
-        model.shell(unit, "touch /tmp/go");
     }
     assert_eq!(told(&model), told_before);
-    for mut holder in holders {
-        assert!(holder.wait().unwrap().success());
+    for agent in busy {
+        agent.release();
     }
     model.settle(3);
     before.assert_only_listed_changes(&model);
@@ -192,15 +188,6 @@ fn is_old(kind: Kind) -> bool {
 
 pub fn take_over(model: &Model) {
     model.run(&["refresh", "etcd", "--path", &given("ETCD_CHARM").display().to_string()]);
-}
-
-/// Blocks all hooks of the unit until released.
-fn hold(model: &Model, unit: &str) -> Child {
-    let child = model.start(&["exec", "--unit", unit, "--wait=5m", "--", HELD]);
-    wait_until("a unit that is held", || {
-        model.shell(unit, "ls /tmp/held 2>/dev/null || true") == "/tmp/held\n"
-    });
-    child
 }
 
 /// Whether its configuration is this charm's.

@@ -271,8 +271,9 @@ pub(crate) fn ensure_not_odd(found: Option<Divergence>, member: MemberId) -> Res
 /// then compared.
 pub(crate) async fn ensure_sound(client: &Client) -> Result<()> {
     let status = client.status().await?;
-    let is_alarmed = status.corrupt_alarms().next().is_some();
-    if is_alarmed && let Verdict::Diverged(found) = run(client).await?.verdict() {
+    if status.reports_corruption()
+        && let Verdict::Diverged(found) = run(client).await?.verdict()
+    {
         ensure_not_odd(Some(found), status.member)?;
     }
     ensure_not_odd(recorded(client, status.cluster, &client.members().await?).await?, status.member)

@@ -21,6 +21,7 @@ mod error;
 mod fence;
 mod hash;
 mod history;
+mod hold;
 mod lock;
 mod log;
 mod log_filter;
@@ -66,6 +67,7 @@ pub use database::{
 pub use error::Error;
 pub use hash::Hash;
 pub use history::{Arrival, Change, History, Recorded, Revision};
+pub use hold::Hold;
 pub use lock::{Holder, Lock, LockState, Taken};
 pub use log::{telling, telling_of_last_run};
 pub use log_filter::{LogFilter, without_values};
@@ -86,7 +88,7 @@ pub use version::{Minor, UNSUPPORTED_ARCH, Version, VersionError, architecture};
 pub use wal::log_that_sets;
 pub use wal::{
     Identity, LogEnd, OldRecords, agreed_version, commit_all, cut_torn_end, has_v2_keys, identity,
-    is_log_blank, lacks_raft_snapshot, log_end, old_records, raft_snapshot,
+    is_log_blank, lacks_raft_snapshot, log_end, old_records, raft_snapshot, raise_at_start,
 };
 
 /// The result of a call to etcd.

@@ -75,6 +75,9 @@ pub enum Remedy {
     Restore,
     #[display("run the alarm-disarm action here")]
     Disarm,
+    /// The old members may then answer reads with discarded data.
+    #[display("juju run {_0} alarm-disarm")]
+    LiftHold(UnitName),
     /// That action compares the members' data.
     #[display("juju run {_0} checkup --wait=30m")]
     Checkup(UnitName),

@@ -416,6 +416,9 @@ pub enum Step {
     /// Let the cluster accept writes again: the restore on the unit with this number has not replaced it.
     #[display("Lifting the fence of an unfinished restore")]
     LiftFence(u32),
+    /// Let the restored cluster accept writes.
+    #[display("Accepting writes: the members from before the restore have no quorum any more")]
+    LiftHold,
     /// Continue an interrupted recovery of the quorum until the member serves alone, out of everybody's reach;
     /// if that fails, put the previous data back.
     #[display("Continuing the interrupted recovery of the quorum")]

@@ -24,6 +24,7 @@ mod data;
 mod etcd;
 mod heard;
 pub mod history;
+mod hold;
 mod host;
 mod inherited;
 mod kept;

@@ -14,6 +14,7 @@ use super::super::report::Report;
 use super::attached::{Attached, Origin};
 use super::preflight::{self, Preflight, Prepared};
 use super::{Parameters, place_for_old_data};
+use crate::observe;
 
 pub(super) async fn run(
     world: &World,
@@ -102,6 +103,10 @@ fn steps(world: &World, attached: &Attached, plan: &Plan, clients: &Clients) -> 
                 "the other units will move their data aside and join the new cluster: {}",
                 others.join(", ")
             )
+        }),
+        plan.is_held.then(|| {
+            "the new cluster will reject writes until too few old members are running to serve reads"
+                .to_owned()
         }),
         Some(format!("finally, {}", clients.after_restore())),
     ];

@@ -1,6 +1,6 @@
 //! All that a restore does before it changes anything, and the report of it. `restore check=true` stops after this.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Error, Result, ensure};
 use etcd_charm_backups::restore::clients::Clients;
@@ -14,11 +14,13 @@ use etcd_charm_ports::retry::time_to_copy;
 use etcd_charm_rules::decide::access::users;
 use etcd_charm_rules::decide::disasters::restore_impact::affected_clients;
 use etcd_charm_rules::decide::disasters::restore_plan::{Fence, Plan, unfenced};
-use etcd_charm_rules::world::World;
+use etcd_charm_rules::world::{V2Store, World};
+use tokio::sync::oneshot;
 
 use super::attached::Attached;
 use crate::actions::alarms::in_words;
 use crate::actions::report::{Results, grouped};
+use crate::servers::ClusterLock;
 
 /// The report, and the data that is ready to serve.
 pub(super) struct Preflight {
@@ -42,10 +44,12 @@ pub(super) struct Prepared {
     affected_clients: Vec<String>,
 }
 
-pub(super) async fn run(world: &World, attached: &Attached, tools: &Tools) -> Preflight {
+pub(super) async fn run(world: &World, attached: &Attached, v2_store: &V2Store, tools: &Tools) -> Preflight {
+    let (found_lock, has_lock) = oneshot::channel();
+    let may_have_lock = async { has_lock.await.unwrap_or(true) };
     let (prepared, inventory, too_large) = tokio::join!(
-        Box::pin(prepare(world, attached, tools)),
-        inspect_keys(attached),
+        Box::pin(prepare(world, attached, may_have_lock, tools)),
+        inspect_keys(attached, found_lock),
         check_value_sizes(world, attached)
     );
     let configured = quota_bytes(world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
@@ -67,7 +71,11 @@ pub(super) async fn run(world: &World, attached: &Attached, tools: &Tools) -> Pr
         ));
     }
     if let Ok(Prepared { plan, affected_clients, .. }) = &prepared {
-        if plan.serves_v2 && attached.v2_store().is_none() {
+        if let Some(keys) = attached.lost_v2_keys(v2_store) {
+            warnings.push(format!(
+                "{keys}, so the restore deletes them; only snapshot keys-version=v2 saves them"
+            ));
+        } else if plan.serves_v2 && attached.v2_store().is_none() && *v2_store != V2Store::Empty {
             warnings.push("the v2 store will be empty, because only v3 keys are restored".to_owned());
         }
         if !affected_clients.is_empty() {
@@ -89,15 +97,26 @@ struct Inventory {
     clients: Clients,
 }
 
-/// `None` for a backup of the v2 store.
-async fn inspect_keys(attached: &Attached) -> Option<Result<Inventory>> {
+/// `None` for a backup of the v2 store. Otherwise `found_lock` learns whether the keys include the restart lock: a snapshot
+/// that was saved during an upgrade has it, with a lease of up to an hour.
+async fn inspect_keys(attached: &Attached, found_lock: oneshot::Sender<bool>) -> Option<Result<Inventory>> {
     if attached.v2_store().is_some() {
         return None;
     }
     let database = attached.database();
     let counting = tokio::task::spawn_blocking(move || {
         let mut clients = Clients::default();
-        let keys = etcd::inspect_keys(&database, &mut |key, value| clients.add(key, value))?;
+        let mut has_restart_lock = false;
+        let keys = etcd::inspect_keys(&database, &mut |key, value| {
+            if key == ClusterLock::Restart.name().as_bytes() {
+                has_restart_lock = value.is_some();
+            }
+            if let Some(value) = value {
+                clients.add(key, value);
+            }
+        })?;
+        // Nobody listens if the build has failed.
+        found_lock.send(has_restart_lock).ok();
         Ok(Inventory { keys, clients })
     });
     Some(async { counting.await? }.await)
@@ -133,7 +152,12 @@ fn describe(attached: &Attached, quota: u64) -> Results {
     grouped("snapshot", facts)
 }
 
-async fn prepare(world: &World, attached: &Attached, tools: &Tools) -> Result<Prepared> {
+async fn prepare(
+    world: &World,
+    attached: &Attached,
+    may_have_lock: impl Future<Output = bool>,
+    tools: &Tools,
+) -> Result<Prepared> {
     let plan = attached.plan(world).await?;
     if let Fence::Impossible(why) = plan.fence {
         tools.progress(&unfenced(why)).await;
@@ -141,7 +165,7 @@ async fn prepare(world: &World, attached: &Attached, tools: &Tools) -> Result<Pr
     let mib = attached.content.bytes() >> 20;
     tools.progress(&format!("building a data directory from the snapshot ({mib} MiB)")).await;
     let token = uuid::Uuid::new_v4().simple().to_string();
-    let (data, v3::Built { admitted }) = build(world, attached, &plan, &token).await?;
+    let (data, v3::Built { admitted }) = build(world, attached, &plan, &token, may_have_lock).await?;
     let accounts = etcd::accounts(&data.join("member/snap/db"))
         .context("cannot read the restored users; nothing was changed")?;
     let affected_clients = affected_clients(world, &plan, &accounts);
@@ -149,7 +173,13 @@ async fn prepare(world: &World, attached: &Attached, tools: &Tools) -> Result<Pr
 }
 
 /// Builds the new data directory beside the attached file, and returns where.
-async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> Result<(PathBuf, v3::Built)> {
+async fn build(
+    world: &World,
+    attached: &Attached,
+    plan: &Plan,
+    token: &str,
+    may_have_lock: impl Future<Output = bool>,
+) -> Result<(PathBuf, v3::Built)> {
     let user = world.host.user();
     // A backup of v2 keys has no database, and building reports one that cannot be read.
     let has_users = etcd::has_users(&attached.database()).unwrap_or(false);
@@ -165,15 +195,23 @@ async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> 
         patience: time_to_copy(attached.content.bytes()),
     };
     let data = attached.scratch_dir.path().join("data");
-    let Some(backup) = attached.v2_store() else {
-        return Ok((data.clone(), v3::build(&member, &attached.database(), &data).await?));
+    let built = match attached.v2_store() {
+        None => v3::build(&member, &attached.database(), &data).await?,
+        Some(backup) => build_v2(world, &member, &backup, &data).await?,
     };
-    let (cluster, built) = v2::rebuild(&member, &backup, &data).await?;
+    if may_have_lock.await {
+        v3::release_lock(&member, &data, ClusterLock::Restart.name()).await?;
+    }
+    Ok((data, built))
+}
+
+async fn build_v2(world: &World, member: &v3::Member<'_>, backup: &Path, data: &Path) -> Result<v3::Built> {
+    let (cluster, built) = v2::rebuild(member, backup, data).await?;
     // Its members would be indistinguishable from those of the cluster that it replaces.
     ensure!(
         world.own_cluster() != Some(cluster) && !world.peers.cluster.replaced.contains(&cluster),
         "the backup of v2 keys was taken from this cluster, and etcd 3.5 cannot restore it with a new \
          cluster ID: deploy a new application with enable_v2=true and restore it there"
     );
-    Ok((data, built))
+    Ok(built)
 }

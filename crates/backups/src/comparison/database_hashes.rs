@@ -21,7 +21,7 @@ pub(super) async fn compare(cluster: &Cluster) -> Result<Hashes> {
     ensure!(!cluster.client.has_key(RECORD_KEY).await?, "an earlier comparison has found a divergence");
     let voters =
         try_join_all(cluster.voters.iter().map(|member| Connection::open(&cluster.client, member))).await?;
-    let is_alarmed = voters.iter().any(|voter| voter.status.corrupt_alarms().next().is_some());
+    let is_alarmed = voters.iter().any(|voter| voter.status.reports_corruption());
     ensure!(!is_alarmed, "etcd has raised a CORRUPT alarm");
     for _ in 0..ATTEMPTS_MAX {
         // After these reads, a member that lacks an earlier write cannot be mistaken for one that has yet to apply it.

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::digest;
-use etcd_charm_ports::etcd::{self, Contents, UsersVersion};
+use etcd_charm_ports::etcd::{self, Alarm, Contents, UsersVersion};
 use etcd_charm_ports::host::files;
 use tokio::task::spawn_blocking;
 
@@ -35,12 +35,15 @@ pub struct Snapshot {
 /// its owner can read it.
 pub async fn write(reader: Reader<'_>, plan: &Plan, output: &Path) -> Result<Snapshot> {
     rebuild::unpack(reader, &plan.source, plan.full).await?;
+    let database = reader.scratch_dir.join(DATABASE);
     let mut reached = plan.full.id;
     if !plan.segments.is_empty() {
         reached = rebuild::replay(reader, plan, plan.revision, &Selection::All).await?;
+    } else if etcd::describe(&database)?.alarms.iter().any(Alarm::is_set_by_restore) {
+        // Writing the database again leaves those alarms out.
+        rebuild::replay(reader, plan, 0, &Selection::All).await?;
     }
     reader.progress.say("checking the snapshot and adding its hash");
-    let database = reader.scratch_dir.join(DATABASE);
     let path = database.clone();
     let snapshot =
         spawn_blocking(move || finish(&path, reached)).await?.context("cannot finish the snapshot")?;
@@ -57,7 +60,11 @@ fn finish(database: &Path, reached: Point) -> io::Result<Snapshot> {
     }
     file.sync_all()?;
     let mut clients = Clients::default();
-    let keys = etcd::inspect_keys(database, &mut |key, value| clients.add(key, value))?;
+    let keys = etcd::inspect_keys(database, &mut |key, value| {
+        if let Some(value) = value {
+            clients.add(key, value);
+        }
+    })?;
     Ok(Snapshot {
         reached,
         contents: etcd::describe(database)?,

@@ -39,6 +39,7 @@ use super::member::{Alarm, AlarmKind, MemberId};
 use super::records::{Numbers, decode};
 use super::version::{Minor, Version};
 
+const ALARMS: &[u8] = b"alarm";
 /// A member has at most one alarm of each kind, and no cluster has had nearly this many members.
 const ALARMS_MAX: usize = 10_000;
 
@@ -81,18 +82,22 @@ pub fn has_v3_store(database: &Path) -> io::Result<bool> {
     Ok(Pages::open(database)?.bucket(revisions::RECORDS)?.is_some())
 }
 
-/// Each key of the bucket is an `AlarmMember` of etcd's `rpc.proto`.
+/// Each key of the bucket is an `AlarmMember` of etcd's `rpc.proto`. Returns `None` for an unknown kind of alarm.
+fn alarm(key: &[u8]) -> io::Result<Option<Alarm>> {
+    let Numbers { first: member, second: kind } =
+        decode(key).map_err(|_| damaged("an alarm cannot be read"))?;
+    let kind = match kind {
+        1 => AlarmKind::NoSpace,
+        2 => AlarmKind::Corrupt,
+        _ => return Ok(None),
+    };
+    Ok(Some(Alarm { member: Some(member).filter(|id| *id != 0).map(MemberId), kind }))
+}
+
 fn alarms(pages: &Pages) -> io::Result<Vec<Alarm>> {
     let mut alarms = Vec::new();
-    pages.walk_bucket(b"alarm", &mut |item| {
-        let Numbers { first: member, second: kind } =
-            decode(item.key).map_err(|_| damaged("an alarm cannot be read"))?;
-        let kind = match kind {
-            1 => AlarmKind::NoSpace,
-            2 => AlarmKind::Corrupt,
-            _ => return Ok(()),
-        };
-        alarms.push(Alarm { member: Some(member).filter(|id| *id != 0).map(MemberId), kind });
+    pages.walk_bucket(ALARMS, &mut |item| {
+        alarms.extend(alarm(item.key)?);
         if alarms.len() > ALARMS_MAX { Err(damaged("it has too many alarms")) } else { Ok(()) }
     })?;
     alarms.sort();

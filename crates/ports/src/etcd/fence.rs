@@ -15,17 +15,27 @@ impl Alarm {
 
     /// Its number, if it is a fence.
     pub fn fenced_by(&self) -> Option<u32> {
-        let id = self.member.filter(|id| self.kind == AlarmKind::Corrupt && id.0 >> 32 == MARK)?;
+        self.lower_half_after(MARK)
+    }
+
+    /// The lower half of the member's ID, if it is a CORRUPT alarm and the upper half is `mark`.
+    pub(super) fn lower_half_after(&self, mark: u64) -> Option<u32> {
+        let id = self.member.filter(|id| self.kind == AlarmKind::Corrupt && id.0 >> 32 == mark)?;
         u32::try_from(id.0 & u64::from(u32::MAX)).ok()
     }
 }
 
 impl MemberStatus {
     /// The CORRUPT alarms that this server knows, including fences. Unlike the list of alarms, this needs no quorum.
-    pub fn corrupt_alarms(&self) -> impl Iterator<Item = Alarm> {
+    fn corrupt_alarms(&self) -> impl Iterator<Item = Alarm> {
         let member = |text: &str| text.split_once("memberID:")?.1.split_whitespace().next()?.parse().ok();
         let corrupt = self.errors.iter().filter(|text| text.contains("CORRUPT"));
         corrupt.map(move |text| Alarm { member: member(text).map(MemberId), kind: AlarmKind::Corrupt })
+    }
+
+    /// Whether this server knows a CORRUPT alarm that no restore has set.
+    pub fn reports_corruption(&self) -> bool {
+        self.corrupt_alarms().any(|alarm| !alarm.is_set_by_restore())
     }
 
     /// The numbers of the fences that this server knows.

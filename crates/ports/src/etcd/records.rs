@@ -75,6 +75,26 @@ pub(super) struct Request {
     pub version_set: Option<Bytes>,
 }
 
+/// `etcdserverpb.InternalRaftRequest` for an alarm. Without a header, etcd needs an ID other than 0.
+#[derive(Message)]
+pub(super) struct AlarmEntry {
+    #[prost(uint64, tag = 1)]
+    pub id: u64,
+    #[prost(message, optional, tag = 10)]
+    pub change: Option<AlarmChange>,
+}
+
+/// `etcdserverpb.AlarmRequest`.
+#[derive(Message)]
+pub(super) struct AlarmChange {
+    #[prost(uint64, tag = 1)]
+    pub action: u64,
+    #[prost(uint64, tag = 2)]
+    pub member: u64,
+    #[prost(uint64, tag = 3)]
+    pub kind: u64,
+}
+
 /// `raftpb.Snapshot` (the old store) and `membershippb.ClusterVersionSetRequest` (the version).
 #[derive(Message)]
 pub(super) struct Bytes {

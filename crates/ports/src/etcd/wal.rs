@@ -1,6 +1,6 @@
 //! A member's write-ahead log, read for what etcd does not report: whose it is, where it ends, which version
 //! the cluster has agreed on, and what the old store has left in it. The charm writes to it only before a
-//! member starts alone, to record that everything in it is committed.
+//! member starts alone, to record that everything in it is committed, or to raise alarms.
 //!
 //! A member's recorded commit index lags behind what it has acknowledged, since it is flushed only with the
 //! next write. A start with `force-new-cluster` discards all entries after it, including acknowledged ones.
@@ -16,6 +16,7 @@
 //! Reading a log can fail while its last record is being written.
 
 mod agreed_version;
+mod alarms;
 mod end;
 mod identity;
 mod log;
@@ -27,6 +28,7 @@ mod torn;
 pub use agreed_version::agreed_version;
 #[cfg(any(test, feature = "testing"))]
 pub use agreed_version::tests::log_that_sets;
+pub use alarms::raise_at_start;
 pub use end::{is_log_blank, log_end, raft_snapshot};
 pub use identity::{Identity, identity, lacks_headers};
 pub use log::LogEnd;
@@ -66,12 +68,17 @@ pub fn commit_all(directory: &Path, database: &Path) -> Result<u64> {
         let empty = |index| log.next_frame(ENTRY, &Entry { term, index, ..Entry::default() });
         let mut frames: Vec<u8> = lost.flat_map(empty).collect();
         frames.extend(log.next_frame(STATE, &State { term, vote, commit: last }));
-        let mut file = OpenOptions::new().write(true).open(&path)?;
-        file.seek(SeekFrom::Start(log.end))?;
-        file.write_all(&frames)?;
-        file.sync_all()?;
+        append(&path, log.end, &frames)?;
     }
     Ok(missing)
+}
+
+/// Writes frames durably at the position `end` of a log file, where its zeros begin.
+fn append(path: &Path, end: u64, frames: &[u8]) -> Result<()> {
+    let mut file = OpenOptions::new().write(true).open(path)?;
+    file.seek(SeekFrom::Start(end))?;
+    file.write_all(frames)?;
+    file.sync_all()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Restores and recoveries of the quorum: what the actions decide, and what hooks do afterwards.
 
+pub mod hold;
 pub(crate) mod loss;
 pub mod manual_restore;
 pub(crate) mod recovering;

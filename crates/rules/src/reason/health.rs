@@ -139,6 +139,15 @@ reasons! {
             discard a write that was acknowledged in the meantime. If the action was killed, that unit's next hook \
             will finish the restore or roll it back. If that unit's machine is lost, run `alarm-disarm` to let the \
             cluster serve its previous data again. If the quorum is lost too, run `recover-quorum` first.";
+    WritesHeld { units: String = "etcd/1 and etcd/2", remedy: Advice = "juju run etcd/0 alarm-disarm" }
+        Waiting: "Waiting for the old members on {units} to stop: they still serve the discarded data, so the \
+            restored cluster rejects writes; to accept writes now: {remedy}",
+        short: "Waiting for the old members on {units} to stop, which blocks writes"
+            | "Waiting for the old members to stop, which blocks writes",
+        help: "After a restore, each of the other units stops its old member in its next hook. The restored cluster \
+            accepts writes as soon as too few old members respond to form a quorum. If this status stays, check the \
+            Juju agents of the named units. After `alarm-disarm`, clients of the old members can still read the \
+            discarded data until those members stop.";
     RestoreInterrupted { why: String, kept: String }
         Blocked: "A restore was interrupted and the previous data cannot be put back: {why}; check the disk \
             and the next hook will retry; the previous data is in {kept}",

@@ -47,6 +47,8 @@ pub struct Etcd {
     pub divergence: Option<super::comparison::Divergence>,
     /// Raised alarms. No answer does not mean "none".
     pub alarms: Reading<Vec<Alarm>>,
+    /// The units whose members of a replaced cluster no longer respond. They are asked only during a hold.
+    pub silent_old_members: BTreeSet<UnitName>,
     /// Its users and the charm's roles. Only the leader asks, and only if they may be the charm's.
     pub users: Reading<Users>,
     /// The old store on this unit.
@@ -59,10 +61,10 @@ impl Etcd {
         self.alarms.known().is_some_and(Vec::is_empty)
     }
 
-    /// Whether etcd rejects writes because of its quota. A restore's fence is a NOSPACE alarm too, and does not count.
+    /// Whether etcd rejects writes because of its quota.
     pub fn is_full(&self) -> bool {
         let mut alarms = self.alarms.known().into_iter().flatten();
-        alarms.any(|alarm| alarm.kind == AlarmKind::NoSpace && alarm.fenced_by().is_none())
+        alarms.any(|alarm| alarm.kind == AlarmKind::NoSpace)
     }
 
     /// Whether a quorum has confirmed the members, each of them is a healthy voter, and no alarm is raised.

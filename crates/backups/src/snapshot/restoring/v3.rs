@@ -12,7 +12,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use etcd_charm_ports::etcd::{self, Client, UserChange, Users};
+use etcd_charm_ports::etcd::{self, Client, Hold, UserChange, Users};
 use etcd_charm_ports::host::directory::{self, ScratchDir};
 use etcd_charm_ports::paced;
 use etcd_charm_ports::process::{ProcessError, Run};
@@ -78,6 +78,24 @@ pub async fn build(member: &Member<'_>, database: &Path, data: &Path) -> Result<
         private::raise_revision(data, member.revision)?;
     }
     Ok(built)
+}
+
+/// Releases the lock `name` in the built data directory `data`, whoever holds it.
+pub async fn release_lock(member: &Member<'_>, data: &Path, name: &str) -> Result<()> {
+    let release = async |client: &Client| {
+        let Some(holder) = client.lock_holder(name).await? else { return Ok(()) };
+        Ok(client.release_lock(name, &holder).await?)
+    };
+    member
+        .privately(data, release)
+        .await
+        .context("cannot release a lock in the restored data; nothing was changed")
+}
+
+/// Makes the member of the built data directory `data` start under this hold.
+pub fn hold_writes(data: &Path, hold: &Hold) -> Result<()> {
+    etcd::raise_at_start(&private::log(data), hold.alarms())
+        .context("cannot add the hold to the restored data")
 }
 
 /// Fails unless etcd serves the built data directory `data`, which is of no further use afterwards.

@@ -97,16 +97,15 @@ pub fn count_keys(database: &Path) -> io::Result<u64> {
     inspect_keys(database, &mut |_, _| {})
 }
 
-/// Like [`count_keys`], and shows `see` the key and the value of every put in the database's history.
-pub fn inspect_keys(database: &Path, see: &mut dyn FnMut(&[u8], &[u8])) -> io::Result<u64> {
+/// Takes a key and its new value, or `None` for its deletion.
+type See<'a> = &'a mut dyn FnMut(&[u8], Option<&[u8]>);
+
+/// Like [`count_keys`], and shows `see` every change in the database's history, in order.
+pub fn inspect_keys(database: &Path, see: See<'_>) -> io::Result<u64> {
     count_in_shares(database, SHARE, see)
 }
 
-pub(super) fn count_in_shares(
-    database: &Path,
-    share: u64,
-    see: &mut dyn FnMut(&[u8], &[u8]),
-) -> io::Result<u64> {
+pub(super) fn count_in_shares(database: &Path, share: u64, see: See<'_>) -> io::Result<u64> {
     let pages = Pages::open(database)?;
     let Some(top) = pages.bucket(RECORDS)? else { return Ok(0) };
     let create = |_| tempfile::tempfile_in(database.parent().unwrap_or(database)).map(BufWriter::new);
@@ -115,9 +114,7 @@ pub(super) fn count_in_shares(
     pages.walk(&top, &mut |record| {
         let KeyValue { key: Some(key), value, .. } = content(&record)? else { return Ok(()) };
         let is_deletion = Revision::read(record.key)?.is_deletion;
-        if !is_deletion {
-            see(&key, &value);
-        }
+        see(&key, (!is_deletion).then_some(&value));
         let hash = sha256(key);
         let file = &mut files[usize::from(u16::from_le_bytes([hash[30], hash[31]])) % shares as usize];
         file.write_all(&hash[..16])?;

@@ -16,6 +16,7 @@ use super::keys::{BUCKETS_MAX, content};
 use super::pages::{Pages, damaged};
 use super::revisions::{self, COMPACTIONS, RECORDS};
 use super::writer::Writer;
+use super::{ALARMS, alarm};
 use crate::digest::sha256;
 use crate::etcd::history::{Change, Revision};
 use crate::etcd::records::{KeyValue, Lease, decode};
@@ -179,7 +180,8 @@ impl Rebuilt {
         Ok(())
     }
 
-    /// Writes the leases, records the compaction, and copies everything else. The file is not synced.
+    /// Writes the leases, records the compaction, and copies everything else except the alarms that a restore has set.
+    /// The file is not synced.
     pub fn finish(self) -> io::Result<()> {
         let Rebuilt { base, compacted, mut writer, mut leases, .. } = self;
         writer.end_bucket(RECORDS)?;
@@ -216,7 +218,12 @@ impl Rebuilt {
             if [RECORDS, LEASES, META].contains(&bucket.key) {
                 return Ok(());
             }
-            base.walk_bucket(bucket.key, &mut |item| writer.put(item.key, item.value))?;
+            base.walk_bucket(bucket.key, &mut |item| {
+                if bucket.key == ALARMS && alarm(item.key)?.is_some_and(|alarm| alarm.is_set_by_restore()) {
+                    return Ok(());
+                }
+                writer.put(item.key, item.value)
+            })?;
             writer.end_bucket(bucket.key)
         })?;
         writer.finish()

@@ -7,9 +7,9 @@
 
 use std::path::{Path, PathBuf};
 
-use etcd_charm_ports::etcd::{OnDisk, Permission, quota_bytes};
+use etcd_charm_ports::etcd::{Hold, OnDisk, Permission, quota_bytes};
 
-use super::{loss, manual_restore, restoring, revision};
+use super::{hold, loss, manual_restore, restoring, revision};
 use crate::decide::advice;
 use crate::decide::server::service;
 use crate::decide::versions::outdated;
@@ -49,6 +49,8 @@ pub struct Plan {
     pub revision: i64,
     /// How the old cluster is kept from accepting writes.
     pub fence: Fence,
+    /// Whether the restored cluster would start under a hold. [`swap`] decides that again.
+    pub is_held: bool,
 }
 
 /// How the old cluster is kept from accepting writes.
@@ -71,6 +73,8 @@ pub struct Swap {
     pub journal: Journal,
     /// Set next.
     pub fence: Fence,
+    /// Put into the restored data, once the fence is set.
+    pub hold: Option<Hold>,
 }
 
 /// Why this unit could not tell the others of a restore.
@@ -174,6 +178,7 @@ pub fn plan(w: &World, heard: &Heard, snapshot: Snapshot) -> Result<Plan, String
         serves_v2: enable_v2,
         revision: revision::first(w.now_s, revision::highest(w, heard).max(snapshot.revision)),
         fence: fence(w),
+        is_held: hold_after_fence(w).is_some(),
     };
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::actions::enforce_restore(
@@ -229,6 +234,11 @@ fn fence(w: &World) -> Fence {
     }
 }
 
+/// A hold would not help against an old cluster that still accepts writes.
+fn hold_after_fence(w: &World) -> Option<Hold> {
+    hold::plan(w).filter(|_| fence(w) == Fence::Alarm)
+}
+
 /// What the operator is told if no fence is set, for this reason.
 pub fn unfenced(why: &str) -> String {
     format!(
@@ -262,7 +272,8 @@ pub fn swap(w: &World, heard: &Heard, built: &Plan, kept: PathBuf, token: String
         from_nothing: w.host.disk.data == Data::Empty,
         follows_manual_restore: manual_restore::status(w).is_some(),
     };
-    let swap = Swap { status: Reason::stopping("Restoring the data", &w.unit), journal, fence: fence(w) };
+    let status = Reason::stopping("Restoring the data", &w.unit);
+    let swap = Swap { status, journal, fence: fence(w), hold: hold_after_fence(w) };
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::actions::enforce_swap(w, heard, built.revision, swap.fence != Fence::Needless);
     Ok(swap)

@@ -18,6 +18,7 @@ use etcd_charm_ports::etcd::{Alarm, ClusterId, MemberStatus, Permission};
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::paths::{DATA, STORAGE_DATA};
 
+use super::hold;
 use crate::decide::server::starting;
 use crate::decide::{Next, Waiting, advice};
 use crate::reason::{HealthReason, MembershipReason, Reason};
@@ -50,7 +51,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         (Phase::Restored, _) if !w.leads() => Some(undo()),
         // The restored data is gone, and no other unit knows about it.
         (Phase::Restored, _) if matches!(w.host.disk.data, Data::Empty | Data::Partial(_)) => Some(undo()),
-        (Phase::Restored, _) => None,
+        (Phase::Restored, _) => hold::lift(w),
     }
 }
 
@@ -64,8 +65,12 @@ fn is_starting(w: &World, journal: &Journal) -> bool {
 /// it may not have been fenced, and its readers get outdated data.
 fn afterwards(w: &World) -> Option<Next> {
     if is_replaced(w) {
-        return starting::stop(w);
+        return starting::stop(w).or_else(|| hold::lift(w));
     }
+    lift_fence(w).or_else(|| hold::lift(w))
+}
+
+fn lift_fence(w: &World) -> Option<Next> {
     w.members().filter(|_| w.etcd.permission == Permission::Granted)?;
     // This unit's restore was undone, or the other unit will never finish its own.
     let is_left = |unit: &UnitName| *unit == w.unit || (w.leads() && !w.peers.may_exist(unit));
@@ -82,8 +87,13 @@ pub(crate) fn fences(w: &World) -> BTreeSet<UnitName> {
     numbers.into_iter().map(|number| w.unit.sibling(number)).collect()
 }
 
-/// The status while the cluster is fenced. A member that is missing then is the one that is being restored.
+/// The status while a restore keeps the cluster from accepting writes.
 pub(crate) fn under_way(w: &World) -> Option<Reason> {
+    while_fenced(w).or_else(|| hold::status(w))
+}
+
+/// A member that is missing from a fenced cluster is the one that is being restored.
+fn while_fenced(w: &World) -> Option<Reason> {
     let unit = fences(w).pop_first()?;
     let may_be_lost = advice::may_be_lost(w, &unit.member_name());
     let remedy = if may_be_lost && w.members().is_none() {

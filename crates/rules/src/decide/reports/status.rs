@@ -197,7 +197,7 @@ fn raised_alarm(w: &World) -> Option<Reason> {
         return Some(diverged);
     }
     let all = w.etcd.alarms.known()?;
-    let raised = |kind| all.iter().any(|alarm| alarm.kind == kind && alarm.fenced_by().is_none());
+    let raised = |kind| all.iter().any(|alarm| alarm.kind == kind && !alarm.is_set_by_restore());
     if raised(AlarmKind::Corrupt) {
         return Some(HealthReason::Corrupt { remedy: Remedy::Checkup(w.unit.clone()).into() }.into());
     }

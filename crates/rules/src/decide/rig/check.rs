@@ -126,6 +126,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(w.host.member.restore.is_some(), "no restore is under way")
         }
         Step::LiftFence(number) => actions::check_lift(w, *number),
+        Step::LiftHold => actions::check_lift_hold(w),
         Step::ServeAlone { recovery, .. } => data::check_finished_recovery(w, recovery),
         Step::FinishRecovery(recovery) => data::check_opened_recovery(w, recovery),
         Step::UndoRecovery(recovery) => data::check_undone_recovery(w, recovery),

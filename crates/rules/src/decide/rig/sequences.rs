@@ -292,6 +292,9 @@ fn happen(model: &mut Model, op: Op) {
             all.iter().filter(|unit| Some(**unit) != survivor).for_each(|unit| model.lose(*unit));
         }
     }
+    if matches!(op, Op::Obstruct(_, Some(_)) | Op::BreakLink(..) | Op::NewAddress(_)) {
+        model.clients.discarded = None;
+    }
     model.retry_starts();
     model.clients.watch(&model.servers);
     model.watch_pauses();

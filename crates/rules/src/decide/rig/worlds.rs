@@ -114,6 +114,7 @@ pub fn first_hook(number: u32) -> World {
             contacts: Reading::Known(BTreeMap::new()),
             alarms: Reading::Known(vec![]),
             users: Reading::Unknown("it was not asked".into()),
+            silent_old_members: BTreeSet::new(),
             v2_store: V2Store::Off,
         },
         attempts: Attempts::default(),

@@ -3,8 +3,10 @@
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
-use etcd_charm_ports::etcd::test_server::{Binaries, PATIENCE, Pki, Server, on_every_version, settings};
-use etcd_charm_ports::etcd::{Alarm, AlarmKind, MemberId, Settings};
+use etcd_charm_ports::etcd::test_server::{
+    Binaries, PATIENCE, Pki, Server, eventually, join, on_every_version, settings,
+};
+use etcd_charm_ports::etcd::{Alarm, AlarmKind, MemberId, Settings, Survey};
 use etcd_charm_ports::host::record;
 use etcd_charm_ports::retry::insist;
 use etcd_charm_ports::tls::Certificate;
@@ -116,6 +118,86 @@ fn a_snapshot_with_alarms_and_users_takes_the_charms_writes() {
         let server = Server::start_on(&data, &binaries, wanted, &pki).serving().await;
         let [_first, joined] = server.assert_raised(RAISED, &binaries, &pki).await;
         assert_fit(&data, &joined, &user).await;
+    });
+}
+
+/// Asserts that the restored `data` rejects writes until its hold is lifted, also on a member that joins meanwhile.
+/// Rejected writes must stay rejected when the members replay their logs.
+async fn assert_held(data: &Path, wanted: Settings, binaries: &Binaries, pki: &Pki) {
+    let version = &binaries.version;
+    let hold = Hold { quorum: 2, awaited: [1, 2].into() };
+    hold_writes(data, &hold).unwrap();
+    let mut first = Server::start_on(data, binaries, wanted, pki).serving().await;
+    let is_rejected = async |server: &Server| {
+        eventually(|| server.client.confirm_quorum()).await.unwrap();
+        matches!(server.client.put(b"rejected", b"").await, Err(etcd::Error::Corrupt))
+    };
+    assert!(is_rejected(&first).await, "{version}");
+    first.restart(binaries).await;
+    assert!(is_rejected(&first).await, "{version}: after a crash");
+    let mut joined = join(binaries, pki, std::slice::from_ref(&first), settings("joined", pki), true).await;
+    assert!(is_rejected(&joined).await, "{version}: on a new member");
+    assert_eq!(Hold::of(&joined.client.alarms().await.unwrap()), Some(hold), "{version}");
+    assert!(!joined.client.status().await.unwrap().reports_corruption(), "{version}");
+
+    let (held, rebuilt) = (data.with_extension("held"), data.with_extension("rebuilt"));
+    joined.kill().await;
+    std::fs::copy(private::database(Path::new(&joined.settings.data_dir)), &held).unwrap();
+    assert_eq!(etcd::describe(&held).unwrap().alarms.len(), 2, "{version}");
+    Survey::of(&held, 0, |_| true).unwrap().write(&rebuilt).unwrap().finish().unwrap();
+    assert_eq!(etcd::describe(&rebuilt).unwrap().alarms, [], "{version}");
+    joined.restart(binaries).await;
+
+    assert!(is_rejected(&joined).await, "{version}: after its crash");
+    joined.client.lift_hold().await.unwrap();
+    joined.restart(binaries).await;
+    eventually(|| joined.client.put(b"accepted", b"")).await.unwrap();
+    assert_eq!(joined.client.get(b"rejected").await.unwrap(), None, "{version}");
+    assert_eq!(joined.client.hashed().await, first.client.hashed().await, "{version}");
+}
+
+#[test]
+fn a_restored_member_holds_its_writes_from_its_first_start() {
+    on_every_version(async |binaries| {
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
+        let mut old = Server::alone(&binaries, &pki).await;
+        old.client.put(b"kept", b"here").await.unwrap();
+        old.client.compact(2, true).await.unwrap();
+        old.kill().await;
+        let (wanted, data) = (restored(&pki), home.path().join("data"));
+        let tools = only_tools(&binaries, home.path());
+        let database = private::database(Path::new(&old.settings.data_dir));
+        build(&member(&tools, &wanted, None), &database, &data).await.unwrap();
+        assert_held(&data, wanted, &binaries, &pki).await;
+    });
+}
+
+#[test]
+fn a_restored_lock_is_released_before_the_hold_of_a_cluster_with_users() {
+    on_every_version(async |binaries| {
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
+        let mut old = Server::alone(&binaries, &pki).await;
+        old.client.try_lock("lock", "etcd/7", 3600, |_| true).await.unwrap();
+        let database = private::database(&unfit(&mut old).await);
+        let (wanted, data, user) = (restored(&pki), home.path().join("data"), user_of(&pki));
+        let member = member(binaries.etcd.parent().unwrap(), &wanted, Some(&user));
+        build(&member, &database, &data).await.unwrap();
+        let has_lock = || {
+            let mut found = false;
+            etcd::inspect_keys(&private::database(&data), &mut |key, value| {
+                if key == b"lock" {
+                    found = value.is_some();
+                }
+            })
+            .unwrap();
+            found
+        };
+        assert!(has_lock());
+        release_lock(&member, &data, "lock").await.unwrap();
+        assert!(!has_lock());
+        assert_held(&data, wanted, &binaries, &pki).await;
     });
 }
 

@@ -69,7 +69,7 @@ pub(super) fn alarms(w: &World, measured: &Measured) -> Option<Finding> {
     let Some(raised) = w.etcd.alarms.known() else { return Some(Finding::unanswered(w)) };
     let gravest = raised.iter().max_by_key(|alarm| alarm.kind == AlarmKind::Corrupt)?;
     Some(match gravest.kind {
-        _ if gravest.fenced_by().is_some() => Finding::new("a restore has stopped all writes").see_status(w),
+        _ if gravest.is_set_by_restore() => Finding::new("a restore has stopped all writes").see_status(w),
         AlarmKind::Corrupt => same_data(w, measured).unwrap_or_else(|| {
             Finding::new("a CORRUPT alarm has stopped all writes, but the members have the same data")
                 .run(w, "alarm-disarm")

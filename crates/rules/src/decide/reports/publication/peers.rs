@@ -44,7 +44,7 @@ pub(super) fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, C
 }
 
 /// Without this, a rolling restart of large databases would pause after each member until the next
-/// `update-status`, and the others would report a restore until then although its fence is lifted.
+/// `update-status`, and the others would report a restore until then although its fence or its hold is lifted.
 pub(super) fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
     let starts = [StepKind::RestartService, StepKind::MoveData];
     let was_slow = w.attempts.run_age_s >= SLOW_S && starts.into_iter().any(|step| w.attempts.done(step));
@@ -52,7 +52,8 @@ pub(super) fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
     let was_missed = w.attempts.done(StepKind::RestartService) && w.own_record().next_peer_url.is_some();
     // The next member of a defragmentation window would wait for `update-status` too.
     let ends_turn = w.attempts.done(StepKind::Defragment) || no_space::has_progressed(w);
-    let wakes = was_slow || was_missed || ends_turn || w.attempts.done(StepKind::LiftFence);
+    let has_lifted = w.attempts.done(StepKind::LiftFence) || w.attempts.done(StepKind::LiftHold);
+    let wakes = was_slow || was_missed || ends_turn || has_lifted;
     (wakes || is_back_after_boot(w)).then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
 }
 

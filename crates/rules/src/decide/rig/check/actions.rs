@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use etcd_charm_ports::etcd::{quota_bytes, read_config};
+use etcd_charm_ports::etcd::{Hold, quota_bytes, read_config};
 use etcd_charm_ports::juju::UnitName;
 
 use super::advice::is_removed;
 use super::verdict::{Verdict, confirmed, demand};
-use crate::world::{Data, Heard, Leadership, World};
+use crate::world::{Data, Heard, Leadership, Service, World};
 
 fn enforce(w: &World, heard: &Heard, verdict: Verdict) {
     if let Err(fault) = verdict {
@@ -101,6 +101,21 @@ pub(super) fn check_lift(w: &World, number: u32) -> Verdict {
     demand(w.host.member.restore.is_none(), "this unit's restore is under way")?;
     let is_gone = w.peers.expected.as_ref().is_some_and(|all| all.iter().all(|unit| unit.number() != number));
     demand(number == w.unit.number() || is_gone, "the restored member of that unit may serve")
+}
+
+/// A hold stays while a quorum of the old members may respond.
+pub(super) fn check_lift_hold(w: &World) -> Verdict {
+    let members = confirmed(w)?;
+    let hold = w.etcd.alarms.known().and_then(|alarms| Hold::of(alarms)).ok_or("there is no hold")?;
+    let may_respond = |unit: &UnitName| {
+        if *unit == w.unit {
+            return is_replaced(w) && w.host.server.service == Service::Running;
+        }
+        let has_joined = members.iter().any(|member| member.name == unit.member_name());
+        w.peers.may_exist(unit) && !has_joined && !w.etcd.silent_old_members.contains(unit)
+    };
+    let responding = hold.awaited.iter().map(|number| w.unit.sibling(*number)).filter(may_respond);
+    demand(responding.count() < hold.quorum.into(), "the old members may still serve linearizable reads")
 }
 
 /// The leader has published that a restore replaced the cluster of this unit's data.

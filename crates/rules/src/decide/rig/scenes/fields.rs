@@ -66,7 +66,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(&w.etcd => Etcd {
             own_server, membership, permission, health, versions, rivals, alarms, v2_store, largest_database_bytes,
             divergence, fragmented, maintained_by, users, contacts, links, raft_leader, full_database,
-            restart_holders,
+            restart_holders, silent_old_members,
         }),
         texts!(&w.attempts => Attempts { compared_before_join, done, download_fault, failed, finding, is_store_unreachable, refused, run_age_s, silent }),
     ]

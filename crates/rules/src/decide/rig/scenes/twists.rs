@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use etcd_charm_ports::etcd::{
-    Alarm, AlarmKind, ClusterId, Identity, LogEnd, MemberId, MemberStatus, Permission, Roster,
+    Alarm, AlarmKind, ClusterId, Hold, Identity, LogEnd, MemberId, MemberStatus, Permission, Roster,
 };
 use etcd_charm_ports::host::{EtcdctlWrapper, InactiveRevision, Installed, Offer};
 use etcd_charm_ports::paths::{DATA, NRPE_PLUGINS};
@@ -236,7 +236,7 @@ pub(super) const TOLD: [Twist; 47] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 63] = [
+pub(super) const FOUND: [Twist; 65] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
     twist("Ubuntu is being upgraded", |w| {
         w.host.server.is_paused = true;
@@ -439,6 +439,13 @@ pub(super) const FOUND: [Twist; 63] = [
     }),
     twist("another unit's restore has fenced the cluster", |w| {
         w.etcd.alarms = Reading::Known(vec![Alarm::fence(w.unit.number() ^ 1)]);
+    }),
+    twist("the cluster holds its writes for the old members", |w| {
+        let awaited = w.peers.units.keys().map(|unit| unit.number()).collect();
+        w.etcd.alarms = Reading::Known(Hold { quorum: 1, awaited }.alarms().collect());
+    }),
+    twist("the old members no longer respond", |w| {
+        w.etcd.silent_old_members = w.peers.units.keys().cloned().collect();
     }),
     twist("the leader says which cluster a restore has replaced", |w| {
         let old = w.own_cluster().filter(|own| w.peers.cluster.cluster.is_some_and(|agreed| agreed != *own));

@@ -124,6 +124,10 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             let through = cluster(model, number, w)?;
             model.servers.append(through, Entry::Fence(*unit, false)).map_err(StepError::Retry)
         }
+        Step::LiftHold => {
+            let through = cluster(model, number, w)?;
+            model.servers.append(through, Entry::Hold(None)).map_err(StepError::Retry)
+        }
         Step::Promote(member) => promote(model, *member, w),
         Step::MovePeerUrl { member, peer_url } => {
             let through = cluster(model, number, w)?;

@@ -17,8 +17,9 @@ impl Model {
         if unit.is_some_and(|unit| unit.host.server.restart_due.is_some()) {
             self.fault.get_or_insert(format!("{} is active while its restart is due: {status}", w.unit));
         }
-        if self.servers.disk(w.unit.number()).is_some_and(|disk| !disk.fences().is_empty()) {
-            self.fault.get_or_insert(format!("{} is active although it sees a fence: {status}", w.unit));
+        if self.servers.disk(w.unit.number()).is_some_and(|disk| !disk.accepts_writes()) {
+            self.fault
+                .get_or_insert(format!("{} is active although it sees a fence or a hold: {status}", w.unit));
         }
     }
 

@@ -1,5 +1,7 @@
 //! Injected bugs. Each sequence here passes as it is, and must fail with its bug: that proves the oracle's check.
 
+use etcd_charm_ports::etcd::MemberId;
+
 use super::Op::{self, *};
 use super::deed::Pausing;
 use super::disk::Difference;

@@ -1,7 +1,8 @@
-//! What clients have seen, and the two invariants that hold for them at every moment:
+//! What clients have seen, and the invariants that hold for them at every moment:
 //!
 //! - no two histories acknowledge writes at the same time;
-//! - a revision that a client has seen is never given to other data.
+//! - a revision that a client has seen is never given to other data;
+//! - a restored cluster acknowledges no write while the cluster that it has fenced keeps its quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +19,9 @@ pub(super) struct Clients {
     /// The histories of machines that were set back and have not completed a hook since. Nothing can keep
     /// them from serving, or from giving out revisions again.
     pub unnoticed: BTreeSet<Line>,
+    /// The history that a restore is replacing, until it has lost its quorum. A unit cannot tell a member behind a
+    /// firewall from one that has stopped, so a new fault of the network ends the check too.
+    pub discarded: Option<Line>,
     /// The first invariant that was broken.
     pub fault: Option<String>,
 }
@@ -57,6 +61,12 @@ impl Clients {
         let lines = self.accepting(servers);
         if lines.len() > 1 {
             self.fault.get_or_insert(format!("two histories accept writes: {lines:?}"));
+        }
+        self.discarded.take_if(|line| servers.quorum(*line).is_none());
+        let Some(discarded) = self.discarded else { return };
+        if lines.iter().any(|line| *line != discarded && servers.goes_on_from(*line, discarded)) {
+            self.fault
+                .get_or_insert("the old members serve reads after the restored cluster's first write".into());
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::Hold;
 use etcd_charm_ports::juju::UnitName;
 
 use crate::decide::disasters::recovery_plan;
@@ -34,10 +35,10 @@ pub(super) enum Restore {
     Plan,
     /// The data is built: the second look, and the journal.
     Swap(Plan),
-    Fence(Plan, Fence),
-    Stop(Plan),
-    Keep(Plan),
-    Change(Plan),
+    Fence(Plan, Fence, Option<Hold>),
+    Stop(Plan, Option<Hold>),
+    Keep(Plan, Option<Hold>),
+    Change(Plan, Option<Hold>),
     Start,
     Accept,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use etcd_charm_ports::etcd::{ClusterId, Member, MemberId};
+use etcd_charm_ports::etcd::{ClusterId, Hold, Member, MemberId};
 
 use crate::world::comparison::{Divergence, Record};
 
@@ -30,6 +30,8 @@ pub(super) enum Entry {
     Removed(MemberId),
     /// The restore on this unit sets its fence, or the fence is lifted.
     Fence(u32, bool),
+    /// A restored cluster begins to hold its writes, or the hold is lifted.
+    Hold(Option<Hold>),
     /// The key-value revision jumps to this.
     Raised(i64),
     /// etcd's users and roles lock the charm out, or let it in again.
@@ -138,6 +140,16 @@ impl Disk {
         BTreeMap::from_iter(changes).into_iter().filter_map(|(unit, is_set)| is_set.then_some(unit)).collect()
     }
 
+    pub fn hold(&self) -> Option<&Hold> {
+        let last = self.log.iter().rfind(|entry| matches!(entry, Entry::Hold(_)));
+        let Some(Entry::Hold(hold)) = last else { return None };
+        hold.as_ref()
+    }
+
+    pub fn accepts_writes(&self) -> bool {
+        self.fences().is_empty() && self.hold().is_none()
+    }
+
     pub fn has_missed_write(&self) -> bool {
         self.corruption.is_some_and(|it| it.difference == Difference::MissedWrite)
     }
@@ -176,6 +188,7 @@ fn apply(members: &mut BTreeMap<MemberId, Member>, entry: &Entry) {
     match entry {
         Entry::Put(_)
         | Entry::Fence(..)
+        | Entry::Hold(_)
         | Entry::Raised(_)
         | Entry::LockedOut(_)
         | Entry::Finding(_)

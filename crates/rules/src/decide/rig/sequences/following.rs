@@ -57,6 +57,7 @@ fn is_costly(remedy: &Remedy) -> bool {
             | Remedy::ChooseData
             | Remedy::ChooseSurvivor
             | Remedy::Disarm
+            | Remedy::LiftHold(_)
     )
 }
 
@@ -193,6 +194,7 @@ impl Model {
             }
             Remedy::ChooseSurvivor => self.recover_from_right_data(),
             Remedy::Disarm => self.disarm(on),
+            Remedy::LiftHold(unit) => self.lift_hold(unit.number()),
         }
     }
 
@@ -307,6 +309,13 @@ impl Model {
     fn disarm(&mut self, number: Machine) -> bool {
         let fences = self.servers.disk(number).map(Disk::fences).unwrap_or_default();
         fences.into_iter().any(|unit| self.servers.append(number, Entry::Fence(unit, false)).is_ok())
+    }
+
+    /// The operator accepts that the old members answer for a little longer.
+    fn lift_hold(&mut self, number: Machine) -> bool {
+        self.clients.discarded = None;
+        let is_held = self.servers.disk(number).and_then(Disk::hold).is_some();
+        is_held && self.servers.append(number, Entry::Hold(None)).is_ok()
     }
 
     /// `juju run`, which stays queued unless the unit's agent takes it.

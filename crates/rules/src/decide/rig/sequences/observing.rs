@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_charm_ports::etcd::{
-    Alarm, ClusterId, Identity, LogEnd, Member, MemberId, MemberStatus, Permission,
+    Alarm, ClusterId, Hold, Identity, LogEnd, Member, MemberId, MemberStatus, Permission,
 };
 use etcd_charm_ports::host::Offer;
 use etcd_charm_ports::juju::{Databag, UnitName};
@@ -15,6 +15,7 @@ use super::rejection::REJECTED;
 use crate::decide::rig::worlds::{self, first_hook, peer_of};
 use crate::options::WantedChannel;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
+use crate::world::contact::targets;
 use crate::world::history::{why_doubted, why_set_back};
 use crate::world::recoveries::{Followed, followed, may_predate_recovery};
 use crate::world::{
@@ -91,6 +92,7 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
     }
     model.observe_full_database(&mut w);
     w.recall_finding();
+    w.etcd.silent_old_members = silent_old_members(model, &w);
     w.etcd.contacts = if w.needs_contacts() {
         Reading::Known(model.contacts(&w))
     } else {
@@ -104,6 +106,21 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
         bug.distort(&mut w);
     }
     w
+}
+
+fn silent_old_members(model: &Model, w: &World) -> BTreeSet<UnitName> {
+    let Some(mut units) = w.units_with_old_quorum() else { return BTreeSet::new() };
+    let targets = targets(w);
+    let responds = |at: Machine| {
+        let is_reachable = model.admits_hooks(at) && !model.servers.are_partitioned(w.unit.number(), at);
+        let runs = model.servers.all.get(&at).is_some_and(|server| server.runs || server.is_starting);
+        is_reachable && runs && model.servers.disk(at).map(|disk| disk.line.cluster) != w.cluster()
+    };
+    units.retain(|unit| {
+        let target = targets.get(&unit.member_name());
+        target.is_some_and(|target| !machine_at(model, &target.client).is_some_and(responds))
+    });
+    units
 }
 
 fn host(model: &Model, unit: &Unit) -> Host {
@@ -216,9 +233,11 @@ fn etcd(model: &Model, unit: &Unit, juju: &JujuFacts, host: &Host, quiet: Etcd) 
     let mut quorums = model.servers.all.keys().filter_map(|at| Some(model.servers.quorum_of(*at)?.1));
     let agreed = quorums.find(is_it).filter(|_| is_confirmed);
     let alarms = match agreed {
-        Some(disk) => Reading::Known(
-            disk.fences().into_iter().map(Alarm::fence).chain(model.no_space_alarm()).collect(),
-        ),
+        Some(disk) => {
+            let fences = disk.fences().into_iter().map(Alarm::fence);
+            let hold = disk.hold().into_iter().flat_map(Hold::alarms);
+            Reading::Known(fences.chain(hold).chain(model.no_space_alarm()).collect())
+        }
         None => Reading::Unknown("no quorum".into()),
     };
     let permission =

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use etcd_charm_ports::etcd::{ClusterId, Member, MemberId};
+use etcd_charm_ports::etcd::{ClusterId, Hold, Member, MemberId};
 
 use super::disk::Damage;
 pub(super) use super::disk::{Disk, Entry, Line};
@@ -199,7 +199,7 @@ impl Servers {
     /// The history in which the server on this machine would acknowledge a client's write.
     pub fn accepting(&self, machine: Machine) -> Option<Line> {
         let (_, disk) = self.quorum_of(machine).filter(|_| !self.all[&machine].is_alone)?;
-        disk.fences().is_empty().then_some(disk.line)
+        disk.accepts_writes().then_some(disk.line)
     }
 
     /// Writes for a client. Returns the revision if the write is acknowledged.
@@ -333,9 +333,11 @@ impl Servers {
         kept: &Path,
         (writes, revision): (&BTreeSet<u32>, i64),
         member: (&str, &str, &str),
+        hold: Option<Hold>,
     ) {
         let mut disk = self.founded(writes, member);
         disk.log.push(Entry::Raised(revision));
+        disk.log.extend(hold.map(|hold| Entry::Hold(Some(hold))));
         let server = self.all.entry(machine).or_default();
         if let Some(before) = server.kept.get(kept).map(|it| it.line).or(self.owed.keys().next().copied()) {
             self.parents.insert(disk.line, before);

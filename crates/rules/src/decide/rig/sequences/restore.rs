@@ -13,6 +13,7 @@ use super::observing::heard;
 use super::raft::{Entry, Machine};
 use crate::decide::disasters::restore_plan::{self, Fence, Snapshot, Swap};
 use crate::state::restore::{Journal, Phase};
+use crate::world::World;
 
 impl Model {
     /// Returns the next stage, or `None` if the action fails here.
@@ -29,32 +30,35 @@ impl Model {
                 let kept =
                     PathBuf::from(format!("{}/member.before-restore-{}", w.host.disk.place.data, self.now_s));
                 let token = format!("restored-{}", self.now_s);
-                let Swap { status, journal, fence } =
+                let Swap { status, journal, fence, hold } =
                     restore_plan::swap(&w, &heard(self, &w), &plan, kept, token).ok()?;
                 if self.bug != Some(Bug::RestoreSetsNoStatus) {
                     self.units.get_mut(&number)?.told = Some(status);
                 }
                 self.set_journal(number, Some(journal));
-                Restore::Fence(plan, fence)
+                if fence == Fence::Alarm {
+                    self.watch_old_reads(&w);
+                }
+                Restore::Fence(plan, fence, hold.filter(|_| self.bug != Some(Bug::RestoreHoldsNoWrites)))
             }
-            Restore::Fence(plan, fence) => {
+            Restore::Fence(plan, fence, hold) => {
                 self.set_fence(number, fence)?;
-                Restore::Stop(plan)
+                Restore::Stop(plan, hold)
             }
-            Restore::Stop(plan) => {
+            Restore::Stop(plan, hold) => {
                 self.servers.stop(number);
-                Restore::Keep(plan)
+                Restore::Keep(plan, hold)
             }
-            Restore::Keep(plan) => {
+            Restore::Keep(plan, hold) => {
                 self.set_config(number, |_| Some(plan.config.clone()));
                 self.servers.keep(number, &self.journal(number)?.kept, false);
-                Restore::Change(plan)
+                Restore::Change(plan, hold)
             }
-            Restore::Change(plan) => {
+            Restore::Change(plan, hold) => {
                 let client_url = read_config(&plan.config).ok()?.advertise_client_urls.pop()?;
                 let (kept, writes) = (self.journal(number)?.kept, self.snapshot.0.clone());
                 let member = (plan.name.as_str(), plan.peer_url.as_str(), client_url.as_str());
-                self.servers.restore(number, &kept, (&writes, plan.revision), member);
+                self.servers.restore(number, &kept, (&writes, plan.revision), member, hold);
                 // From here on a reboot starts it.
                 self.clients.opens(&self.servers, number);
                 // If the action is killed now, the operator has no answer, and this restore may replace an earlier one.
@@ -79,6 +83,19 @@ impl Model {
                 return Some(Deed::Tell);
             }
         }))
+    }
+
+    /// If the other members keep a quorum without this unit's, they must not serve reads beside the restored cluster.
+    fn watch_old_reads(&mut self, w: &World) {
+        let voters = Vec::from_iter(w.last_known().iter().filter(|member| !member.learner));
+        let others = voters.iter().filter(|voter| voter.name != w.member_name() && w.is_healthy(voter.id));
+        let is_hidden =
+            self.units.values().any(|unit| unit.barrier.is_some()) || self.servers.broken_link.is_some();
+        if others.count() * 2 <= voters.len() || is_hidden {
+            return;
+        }
+        let mut quorums = self.servers.all.keys().filter_map(|at| Some(self.servers.quorum_of(*at)?.1.line));
+        self.clients.discarded = quorums.find(|line| Some(line.cluster) == w.cluster());
     }
 
     /// If the action warns that it cannot, the operator knows that the old cluster may go on for a while.

@@ -1,0 +1,151 @@
+//! The fence stops the old cluster's writes, but its other members serve reads until their units learn of the restore.
+//! So the restored cluster starts under a hold, which rejects its writes.
+//!
+//! Invariant: after the restored cluster's first write, the old one serves no linearizable read. The hold is lifted only
+//! once fewer old members respond than their quorum, or by an operator.
+
+use std::collections::BTreeSet;
+
+use etcd_charm_ports::etcd::{Hold, Member, Permission};
+use etcd_charm_ports::juju::UnitName;
+
+use crate::decide::{Next, wording};
+use crate::reason::{HealthReason, Reason};
+use crate::remedy::{Remedy, joined};
+use crate::step::Step;
+use crate::world::World;
+use crate::world::quorum::quorum;
+
+/// The hold for a restore that fences this cluster. A cluster that is itself on hold passes that on.
+pub(super) fn plan(w: &World) -> Option<Hold> {
+    w.hold().into_iter().chain(for_other_voters(w)).reduce(Hold::and)
+}
+
+fn for_other_voters(w: &World) -> Option<Hold> {
+    let voters = Vec::from_iter(wording::voters(w.members()?));
+    let quorum = quorum(voters.len());
+    // Only a unit's hook would stop a member, so one without a unit is not awaited.
+    let others = Vec::from_iter(voters.into_iter().filter_map(|voter| Some((other_unit(w, voter)?, voter))));
+    let healthy = others.iter().filter(|(_, voter)| w.is_healthy(voter.id));
+    if healthy.count() < quorum {
+        return None;
+    }
+    // A voter that is down may return before its unit has run a hook.
+    let awaited = others.iter().map(|(unit, _)| unit.number()).collect();
+    Some(Hold { quorum: quorum.try_into().ok()?, awaited })
+}
+
+fn other_unit<'a>(w: &'a World, member: &Member) -> Option<&'a UnitName> {
+    let mut units = w.peers.visible().map(|(unit, _)| unit).chain(w.peers.expected.iter().flatten());
+    units.find(|unit| **unit != w.unit && unit.member_name() == member.name)
+}
+
+/// Lifts the hold once the old members have no quorum. Any unit does this, before it rejoins.
+pub(super) fn lift(w: &World) -> Option<Next> {
+    w.hold()?;
+    if w.etcd.permission != Permission::Granted || w.units_with_old_quorum().is_some() {
+        return None;
+    }
+    Next::unless_failed(w, Step::LiftHold)
+}
+
+/// The status while the cluster is on hold.
+pub fn status(w: &World) -> Option<Reason> {
+    let hold = w.hold()?;
+    let all = || BTreeSet::from_iter(hold.awaited.iter().map(|number| w.unit.sibling(*number)));
+    let units = w.units_with_old_quorum().unwrap_or_else(all);
+    let remedy = Remedy::LiftHold(serving_unit(w).clone()).into();
+    Some(HealthReason::WritesHeld { units: joined(units, " and "), remedy }.into())
+}
+
+/// A unit with a voter of the restored cluster: this one if possible.
+fn serving_unit(w: &World) -> &UnitName {
+    if w.own_voter().is_some_and(|own| Some(own.cluster) == w.cluster()) {
+        return &w.unit;
+    }
+    let mut healthy = wording::voters(w.last_known()).filter(|voter| w.is_healthy(voter.id));
+    healthy.find_map(|voter| other_unit(w, voter)).unwrap_or(&w.unit)
+}
+
+/// Why `alarm-disarm` must not run on this unit: it would lift the fence of a cluster that has been replaced.
+pub fn why_not_disarm(w: &World) -> Option<String> {
+    if !super::restoring::is_replaced(w) {
+        return None;
+    }
+    let refusal = "nothing was changed: a restore has replaced this member's cluster, so any write that it accepted \
+        would be lost; this unit will rejoin in its next hook";
+    if w.hold().is_none() {
+        return Some(refusal.to_owned());
+    }
+    let remedy = Remedy::LiftHold(serving_unit(w).clone());
+    Some(format!("{refusal}; to let the restored cluster accept writes now: {remedy}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_charm_ports::etcd::{ClusterId, MemberId};
+
+    use super::*;
+    use crate::decide::next;
+    use crate::decide::reports::status::alarm_first;
+    use crate::decide::rig::worlds::{CLUSTER, member, settled};
+    use crate::world::{Health, Membership, Reading};
+
+    fn voters(count: u32) -> Vec<Member> {
+        (0..count).map(|number| member(number, false)).collect()
+    }
+
+    /// The restored member is on etcd/0, and alone.
+    fn held(own: u32, count: u32) -> World {
+        let mut w = settled(own, &voters(count));
+        let hold = plan(&settled(0, &voters(count))).unwrap();
+        w.etcd.alarms = Reading::Known(hold.alarms().collect());
+        w.etcd.membership = Membership::Confirmed(voters(1));
+        w
+    }
+
+    #[test]
+    fn a_hold_is_planned_only_if_the_other_healthy_voters_are_a_quorum() {
+        let planned = |count, down: &[u64]| {
+            let mut w = settled(0, &voters(count));
+            for number in down {
+                w.etcd.health.insert(MemberId(100 + number), Health::Unhealthy("unreachable".into()));
+            }
+            plan(&w)
+        };
+        assert_eq!((planned(1, &[]), planned(2, &[]), planned(3, &[2])), (None, None, None));
+        assert_eq!(planned(3, &[0]), Some(Hold { quorum: 2, awaited: [1, 2].into() }));
+        assert_eq!(planned(5, &[4]), Some(Hold { quorum: 3, awaited: [1, 2, 3, 4].into() }));
+    }
+
+    #[test]
+    fn a_second_restore_inherits_the_hold() {
+        assert_eq!(plan(&held(0, 3)), Some(Hold { quorum: 2, awaited: [1, 2].into() }));
+    }
+
+    #[test]
+    fn the_status_names_the_awaited_units_until_too_few_old_members_respond() {
+        let mut w = held(0, 5);
+        w.etcd.silent_old_members.insert(w.unit.sibling(2));
+        let Next::Done(reason) = next(&w) else { panic!("{:?}", next(&w)) };
+        assert_eq!(
+            alarm_first(&w, reason).to_string(),
+            "Waiting for the old members on etcd/1 and etcd/3 and etcd/4 to stop: they still serve the discarded data, so \
+             the restored cluster rejects writes; to accept writes now: juju run etcd/0 alarm-disarm"
+        );
+        w.peers.units.retain(|unit, _| unit.number() != 3);
+        assert_eq!(lift(&w), None, "a unit that this one has not seen yet may still serve");
+        w.etcd.silent_old_members.insert(w.unit.sibling(4));
+        assert_eq!(next(&w), Next::Do(Step::LiftHold));
+    }
+
+    #[test]
+    fn a_member_of_the_replaced_cluster_names_the_unit_that_can_lift_the_hold() {
+        let mut w = held(1, 3);
+        assert_eq!(why_not_disarm(&w), None);
+        w.peers.cluster.cluster = Some(ClusterId(0xd2));
+        w.peers.cluster.replaced.insert(CLUSTER);
+        assert!(why_not_disarm(&w).unwrap().ends_with("accept writes now: juju run etcd/0 alarm-disarm"));
+        assert_eq!(next(&w), Next::Do(Step::StopService));
+    }
+}
