@@ -1,6 +1,8 @@
 //! Compares the members' data for a step. [`etcd_charm_rules::world::consistency`] says when.
 
 use etcd_charm_backups::comparison;
+use etcd_charm_ports::etcd::MemberId;
+use etcd_charm_rules::decide::members::outvoted::why_not_outvoted;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::comparison::{Comparison, Verdict};
@@ -30,6 +32,14 @@ pub(super) async fn on_sign(world: &World) -> Result<(), StepError> {
     match comparison.verdict() {
         Verdict::Unknown(why) => Err(StepError::Failed(why)),
         Verdict::Same | Verdict::Diverged(_) => Ok(()),
+    }
+}
+
+/// Fails unless a fresh comparison lets a hook replace this member.
+pub(super) async fn confirm_outvoted(member: MemberId, world: &World) -> Result<(), StepError> {
+    match why_not_outvoted(&compare(world).await?, member) {
+        Some(why) => Err(StepError::Failed(why)),
+        None => Ok(()),
     }
 }
 

@@ -160,7 +160,7 @@ pub(super) fn put_away(paths: &[String]) -> Result<()> {
 
 /// The mark is written first, so that a run after a crash continues with the same member.
 pub(super) async fn replace_damaged(member: MemberId, place: &Place) -> Result<()> {
-    Healed::begin(member, clock::now_s())?;
+    Healed::damaged(member, clock::now_s()).begin()?;
     super::snap::stop_service().await?;
     move_data_aside(SetAside::Damaged, place)
 }

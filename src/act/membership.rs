@@ -15,7 +15,7 @@ use etcd_charm_rules::world::restart_safety::removal_needs_lock;
 use etcd_charm_rules::world::{Health, World, quorum};
 use futures_util::future::join_all;
 
-use super::{StepError, compare_before, restart_lock};
+use super::{StepError, compare_before, comparing, restart_lock};
 use crate::observe;
 use crate::servers::Servers;
 
@@ -88,7 +88,7 @@ pub(super) async fn remove(
     tools: &Tools,
 ) -> Result<(), StepError> {
     match reason {
-        Removal::DataLost | Removal::FilesDeleted => Healed::begin(member, world.now_s)?,
+        Removal::DataLost | Removal::FilesDeleted => Healed::damaged(member, world.now_s).begin()?,
         // What Juju said at the start of a long run may be older than the newest members.
         Removal::UnitGone => {
             let now = observe::asked_again(world, tools).await?;
@@ -99,7 +99,11 @@ pub(super) async fn remove(
             }
         }
         Removal::NeverHeardOf if !is_silent(&cluster(world).await?, member).await? => return Ok(()),
-        Removal::Diverged | Removal::NeverHeardOf | Removal::Leaving | Removal::GivesWay => {}
+        Removal::Diverged
+        | Removal::Outvoted
+        | Removal::NeverHeardOf
+        | Removal::Leaving
+        | Removal::GivesWay => {}
     }
     let client = cluster(world).await?;
     let lock = if removal_needs_lock(world, member) { take_lock(&client, world).await? } else { None };
@@ -131,6 +135,9 @@ async fn remove_now(
     if let Some(change) = Planned::of_removal(reason) {
         compare_before(change, world).await?;
     }
+    if reason == Removal::Outvoted {
+        comparing::confirm_outvoted(member, world).await?;
+    }
     // The last holder of the lock may have left, or may not be back from its restart.
     if removal_needs_lock(world, member) {
         let (members, health) = (world.members().unwrap_or_default(), observe::health_now(world).await);
@@ -139,13 +146,16 @@ async fn remove_now(
             return Err(StepError::Retry(why));
         }
     }
+    if reason == Removal::Outvoted {
+        Healed::outvoted(member, world.now_s).begin()?;
+    }
     match client.remove(member).await {
         Ok(()) | Err(etcd::Error::MemberNotFound) => {}
         Err(error) => return Err(error.into()),
     }
     // In its last hooks a departing unit may have nobody left to ask, and an action cannot wait for the other units to
     // confirm the removal.
-    if matches!(reason, Removal::Leaving | Removal::Diverged | Removal::FilesDeleted) {
+    if matches!(reason, Removal::Leaving | Removal::Diverged | Removal::Outvoted | Removal::FilesDeleted) {
         StateFile::Dispensable.write_record(&member)?;
     }
     Ok(())

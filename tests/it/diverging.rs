@@ -1,6 +1,6 @@
 //! One member's data differs from the others', while etcd finds all of them healthy.
 
-use crate::sim::{Kind, Model, wait_until};
+use crate::sim::{Active, Kind, Model, wait_until};
 
 /// Writes a key, and changes its value in one member's file, as a failing disk would.
 fn falsify(model: &Model, unit: &str) {
@@ -27,11 +27,27 @@ fn finding(model: &Model) -> String {
     model.run_action("etcd/0", &["checkup"])["checks"]["same-data"].as_str().unwrap().trim().to_owned()
 }
 
-/// Takes three healthy units. The member that differs is the raft leader, from which a new member would copy.
+/// Records that this unit has replaced a member today, so that its hooks leave the next one to the operator.
+pub fn use_up_replacement(model: &Model, unit: &str) {
+    model
+        .shell(unit, r#"echo "{\"at_s\": $(date +%s), \"member\": \"7\"}" >/var/lib/etcd-charm/healed.json"#);
+}
+
+/// Takes three healthy units. The member that differs is the raft leader, from which a new member would copy. Hooks
+/// replace it the first time, and the operator the second time.
 pub fn a_member_with_other_data_is_named_and_replaced(model: &Model) {
     let units = model.units("etcd");
     assert_eq!(finding(model), "ok");
     let odd = &model.raft_leader(&units);
+    falsify(model, odd);
+    assert!(finding(model).contains(&format!("data of {odd} differs")));
+    model.wait_for(odd, Active, "diverged data was replaced");
+    model.settle(3);
+    let told = model.shown(odd);
+    let kept = told.split_once("the old data is in ").and_then(|(_, rest)| rest.split_once(';'));
+    model.shell(odd, &format!("grep -rqa sum-9999 {}", kept.unwrap_or_else(|| panic!("{told}")).0));
+    assert_eq!((finding(model).as_str(), model.get(odd, "/account").as_str()), ("ok", "sum-1111"));
+
     falsify(model, odd);
     let words = format!("data of {odd} differs from the majority's: juju run {odd} replace-data --wait=30m");
     let sound = units.iter().find(|unit| *unit != odd).unwrap();
@@ -52,6 +68,7 @@ fn a_changed_byte_is_found_before_any_stop(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
     let server_pids = || Vec::from_iter(model.units("etcd").iter().map(|unit| model.server_pid(unit)));
     let before = server_pids();
+    use_up_replacement(&model, "etcd/2");
     falsify(&model, "etcd/2");
     model.configure("snapshot_count=10001").wait_idle("etcd");
     assert_eq!(server_pids(), before, "a member was stopped");
@@ -90,6 +107,7 @@ mod long {
         writer.stop(RESTART_MS);
         a_member_with_other_data_is_named_and_replaced(&model);
 
+        use_up_replacement(&model, "etcd/2");
         falsify(&model, "etcd/2");
         model.run(&["exec", "--application", "etcd", "--", "mkdir", "/srv/backups"]);
         model.configure("backup_directory=/srv/backups");
@@ -105,6 +123,7 @@ mod long {
     #[test]
     fn replace_data_succeeds_if_the_wrong_value_is_gone() {
         let model = cluster(PRESENT, 3);
+        use_up_replacement(&model, "etcd/1");
         falsify(&model, "etcd/1");
         assert!(finding(&model).contains("etcd/1 replace-data"));
         let members = model.member_ids("etcd/0");
@@ -182,6 +201,7 @@ mod long {
 
         falsify(&model, "etcd/1");
         assert!(finding(&model).contains("no majority agrees"));
+        model.check_all().wait_all_blocked("replace-data force=true");
         assert!(model.failing_action("etcd/1", &["replace-data"]).contains("force=true"));
         model.run_action("etcd/1", &["replace-data", "force=true"]);
         model.check_all().settle(2);

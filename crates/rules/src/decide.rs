@@ -37,7 +37,9 @@ use self::access::{grants, port_trust, revocation, users};
 use self::certificates::{ca_rotation, client_certificates};
 use self::data::{deleted, inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
-use self::members::{divergence, etcd_users, healing, leaving, membership, paused, set_back, startup_check};
+use self::members::{
+    divergence, etcd_users, healing, leaving, membership, outvoted, paused, set_back, startup_check,
+};
 use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
 use self::server::{defragmentation, fallback, no_space, service, warnings};
 use self::versions::{
@@ -232,6 +234,7 @@ fn serve(w: &World) -> Option<Next> {
         .or_else(|| membership::next(w))
         .or_else(|| restoring::under_way(w).map(Next::Done))
         .or_else(|| deleted::replace_member(w))
+        .or_else(|| outvoted::replace_member(w))
 }
 
 /// Another unit's action is defragmenting this unit's member. That is no fault, but it postpones every change.

@@ -462,6 +462,9 @@ pub enum Removal {
     /// It belongs to this unit, whose data the operator has the action `replace-data` replace.
     #[display("its data is replaced")]
     Diverged,
+    /// It belongs to this unit, and all other voters agree on other data. The step compares them again first.
+    #[display("all other members have outvoted its data")]
+    Outvoted,
     /// It belongs to this unit, and serves from files that were deleted.
     #[display("its files were deleted")]
     FilesDeleted,

@@ -370,6 +370,7 @@ mod long {
     #[test]
     fn a_member_that_has_missed_a_write_is_reported_and_displaces_no_backups() {
         let model = with_bucket(3, Bucket::MinioOnTrack2);
+        crate::diverging::use_up_replacement(&model, "etcd/1");
         miss_a_write(&model, "etcd/1");
         wait_until("the member to be named", || model.check(UNIT).shown(UNIT).contains("etcd/1 differs"));
         assert!(model.failing_action("etcd/1", &["create-backup"]).contains("is not used for backups"));

@@ -197,6 +197,12 @@ reasons! {
         flags: EndsByHook,
         help: "The warning is shown for a day. See [a member with damaged \
             data](../how-to/replace-a-lost-machine.md#a-member-whose-data-is-damaged).";
+    Outvoted { at: String, old_data: String = "is in …" }
+        Active: "this unit's data differed from the other members' and was replaced at {at}; the old data {old_data}; \
+            earlier backups may contain the wrong data: run the create-backup action, and check the disk",
+        short: "this unit's diverged data was replaced",
+        next: "run create-backup",
+        help: "The warning is shown for a day. See [diverged data](../how-to/diverged-data.md).";
     RollbackRecordDamaged
         Active: "etcd's last configuration change cannot be rolled back, because its record is damaged: check \
             the disk, then delete /var/lib/etcd-charm/config-change.json",

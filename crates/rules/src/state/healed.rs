@@ -1,4 +1,4 @@
-//! The mark of a member that was replaced because its data was damaged, written before anything is changed.
+//! The mark of a member that was replaced because its data was damaged or outvoted, written before anything is changed.
 //! Invariant: a disk that damages every copy does not make a unit join again and again.
 
 use anyhow::Result;
@@ -17,9 +17,22 @@ pub struct Healed {
     pub at_s: u64,
     /// The member that was given up.
     pub member: MemberId,
+    /// Its data differed from the other members', instead of being unusable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_outvoted: bool,
 }
 
 impl Healed {
+    /// The replacement of a member whose data is damaged or lost.
+    pub fn damaged(member: MemberId, at_s: u64) -> Healed {
+        Healed { at_s, member, was_outvoted: false }
+    }
+
+    /// The replacement of a member that the others have outvoted.
+    pub fn outvoted(member: MemberId, at_s: u64) -> Healed {
+        Healed { at_s, member, was_outvoted: true }
+    }
+
     /// Whether `member` may not be given up now, because it recently replaced another one.
     pub fn forbids(&self, member: MemberId, now_s: u64) -> bool {
         self.member != member && self.is_recent(now_s)
@@ -42,11 +55,12 @@ impl Healed {
         StateFile::Healed.record()
     }
 
-    /// Saves it durably. A replacement that was already started keeps its record.
+    /// Saves it durably. A replacement that was already started keeps its time.
     #[expect(clippy::disallowed_methods, reason = "does I/O")]
-    pub fn begin(member: MemberId, now_s: u64) -> Result<()> {
-        let before = Healed::read()?.filter(|before| before.member == member && before.is_recent(now_s));
-        StateFile::Healed.write_record(&before.unwrap_or(Healed { at_s: now_s, member }))
+    pub fn begin(self) -> Result<()> {
+        let before =
+            Healed::read()?.filter(|before| before.member == self.member && before.is_recent(self.at_s));
+        StateFile::Healed.write_record(&Healed { at_s: before.unwrap_or(self).at_s, ..self })
     }
 }
 
@@ -56,7 +70,7 @@ mod tests {
 
     #[test]
     fn only_another_member_waits_for_a_day() {
-        let healed = Healed { at_s: 1_000_000, member: MemberId(5) };
+        let healed = Healed::damaged(MemberId(5), 1_000_000);
         assert!(!healed.forbids(MemberId(5), 1_000_100), "killed half-way");
         assert!(healed.forbids(MemberId(6), 1_000_100));
         assert!(healed.forbids(MemberId(6), 1_000_000 - 3600), "the clock was set back");

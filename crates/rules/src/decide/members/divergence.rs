@@ -1,5 +1,6 @@
-//! A member whose data differs from the others'. No hook replaces it: the action `replace-data` removes it from the
-//! cluster, and the usual rules then set its data aside and join again, unless its unit is being removed.
+//! A member whose data differs from the others'. The action `replace-data` removes it from the cluster, and the
+//! usual rules then set its data aside and join again, unless its unit is being removed. In the clearest case a hook does
+//! the same: see [`super::outvoted`].
 //!
 //! Invariant: data is given up only if a majority without it has just agreed on its own, if the members that an
 //! earlier majority cleared still agree, or if the operator has chosen and all other voters were compared.

@@ -5,6 +5,8 @@
 //!
 //! Only etcd's own messages count as a sign of damage, not any failure.
 
+use std::path::Path;
+
 use etcd_charm_ports::etcd::Member;
 
 use crate::decide::wording::utc;
@@ -89,7 +91,15 @@ pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<Advice> {
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let healed = w.host.member.healed.filter(|healed| healed.is_recent(w.now_s))?;
     w.own_status().filter(|own| own.member != healed.member)?;
-    Some(Warning::Healed { at: utc(healed.at_s) })
+    let at = utc(healed.at_s);
+    if !healed.was_outvoted {
+        return Some(Warning::Healed { at });
+    }
+    // The names of these copies differ only in their time.
+    let copies = w.host.disk.kept.copies.iter().filter(|copy| copy.is_of_removed_member());
+    let newest = copies.max_by_key(|copy| Path::new(&copy.path).file_name());
+    let old_data = newest.map_or("has been deleted".to_owned(), |copy| format!("is in {}", copy.path));
+    Some(Warning::Outvoted { at, old_data })
 }
 
 /// When the note expires.
@@ -162,7 +172,7 @@ mod tests {
         let mut w = damaged(Data::Empty, None);
         let removes = Next::Do(Step::RemoveMember { member: MemberId(100), reason: Removal::DataLost });
         assert_eq!(next(&w), removes);
-        w.host.member.healed = Some(Healed { at_s: w.now_s - 5, member: MemberId(100) });
+        w.host.member.healed = Some(Healed::damaged(MemberId(100), w.now_s - 5));
         assert_eq!(next(&w), removes);
     }
 
@@ -196,9 +206,9 @@ mod tests {
     #[test]
     fn a_disk_that_damages_the_next_copy_is_left_to_the_operator() {
         for mut w in [damaged(LOG, None), damaged(Data::Empty, None)] {
-            w.host.member.healed = Some(Healed { at_s: w.now_s - 3600, member: MemberId(5) });
+            w.host.member.healed = Some(Healed::damaged(MemberId(5), w.now_s - 3600));
             assert!(told(&w).contains("remove this unit and add another"), "{}", told(&w));
-            w.host.member.healed = Some(Healed { at_s: w.now_s - 90_000, member: MemberId(5) });
+            w.host.member.healed = Some(Healed::damaged(MemberId(5), w.now_s - 90_000));
             assert!(matches!(next(&w), Next::Do(_)));
         }
     }
@@ -206,7 +216,7 @@ mod tests {
     #[test]
     fn the_status_mentions_the_replacement_for_a_day() {
         let mut w = settled(0, &three());
-        w.host.member.healed = Some(Healed { at_s: w.now_s - 3600, member: MemberId(5) });
+        w.host.member.healed = Some(Healed::damaged(MemberId(5), w.now_s - 3600));
         let told = done(next(&w)).to_string();
         let wanted = "active Healthy with 3 known peers (this unit's data was damaged and its member replaced at 2033-05-18 02:33 UTC: check the disk)";
         assert_eq!(told, wanted);

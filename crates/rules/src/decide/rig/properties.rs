@@ -117,6 +117,7 @@ mod slow {
                         prop_assert!(w.own_status().is_none_or(|status| status.member != member));
                     }
                     Removal::Diverged => prop_assert!(false, "only an operator replaces such data"),
+                    Removal::Outvoted => prop_assert!(own.name == w.member_name() && w.is_diverged(member)),
                     Removal::NeverHeardOf => prop_assert!(own.learner && !own.is_started()),
                     Removal::Leaving | Removal::DataLost | Removal::FilesDeleted | Removal::GivesWay => {
                         prop_assert!(own.name == w.member_name() || !own.is_started());

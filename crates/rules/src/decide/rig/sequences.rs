@@ -309,7 +309,9 @@ fn is_settled(model: &Model) -> bool {
         Some(Reason::Healthy { voters, warnings }) => {
             unit.life == Life::Stays
                 && *voters == model.units.len()
-                && warnings.iter().all(|it| matches!(it, Warning::Healed { .. } | Warning::WasFull { .. }))
+                && warnings.iter().all(|it| {
+                    matches!(it, Warning::Healed { .. } | Warning::Outvoted { .. } | Warning::WasFull { .. })
+                })
         }
         _ => false,
     })

@@ -170,7 +170,7 @@ fn a_warning_of_the_status_is_a_finding_of_its_topic() {
     };
     assert_eq!(not_ok(window_without_nftables), ["options"]);
     let mut scene = Scene::ready_for_production();
-    scene.w.host.member.healed = Some(Healed { at_s: scene.w.now_s, member: MemberId(7) });
+    scene.w.host.member.healed = Some(Healed::damaged(MemberId(7), scene.w.now_s));
     scene.measured.sync = Reading::Known(Duration::from_millis(25));
     let told = scene.told("disk");
     assert!(told.starts_with("this unit's data was damaged") && told.contains("25 ms on etcd/0"), "{told}");

@@ -54,7 +54,7 @@ impl Topic {
             Expiring { .. } | RequestOpen { .. } | CaRenewed { .. } | CaChanges { .. } => Topic::Certificates,
             NamesUnsigned { .. } | NamesDeferred { .. } => Topic::Certificates,
             ClientExpiring { .. } | ClientCertificate { .. } => Topic::ClientCertificates,
-            Healed { .. } | RollbackRecordDamaged => Topic::Disk,
+            Healed { .. } | Outvoted { .. } | RollbackRecordDamaged => Topic::Disk,
             Filling { .. } | Fragmented { .. } | WasFull { .. } | NotDefragmented { .. } => Topic::Room,
             DiskFilling { .. } | WalFillsDisk { .. } | NotGrown { .. } => Topic::Room,
             KeptCopies { .. } | DataStays { .. } => Topic::Room,

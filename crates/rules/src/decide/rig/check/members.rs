@@ -75,7 +75,8 @@ pub(super) fn check_removal(w: &World, id: MemberId, reason: Removal) -> Verdict
             demand(is_own(w, member) && w.host.disk.deleted.is_some(), "this member has its files")?;
             demand(works_while_down(w, members, id), "the others are no quorum without this member")
         }
-        Removal::Diverged => Err("only an operator replaces data that differs".into()),
+        Removal::Diverged => Err("only an operator replaces data without these checks".into()),
+        Removal::Outvoted => check_outvoted(w, member),
         Removal::GivesWay => {
             demand(is_own(w, member), "this is another unit's member")?;
             demand(
@@ -84,6 +85,29 @@ pub(super) fn check_removal(w: &World, id: MemberId, reason: Removal) -> Verdict
             )
         }
     }
+}
+
+/// A hook replaces diverged data only if every other member can vote against it, and nothing else is under way.
+fn check_outvoted(w: &World, own: &Member) -> Verdict {
+    let members = confirmed(w)?;
+    demand(is_own(w, own), "this is another unit's member")?;
+    demand(
+        w.etcd.divergence == Some(Divergence::Odd([own.id].into())),
+        "no finding names this member alone",
+    )?;
+    let do_all_vote = members.iter().all(|member| !member.learner && is_healthy(w, member.id));
+    demand(members.len() > 2 && do_all_vote, "not every member can be compared")?;
+    demand(
+        w.etcd.raft_leader.is_some_and(|leader| leader != own.id),
+        "the new member may get the wrong data",
+    )?;
+    demand(!matches!(w.event, Event::Action(_) | Event::Leaving(_)), "this is no ordinary hook")?;
+    demand(w.etcd.alarms.known().is_some_and(Vec::is_empty), "an alarm may be raised")?;
+    demand(w.peers.leaving.is_empty() && w.host.half_done().is_none(), "something else is under way")?;
+    let is_today = |at_s: u64| w.now_s.abs_diff(at_s) < 86_400;
+    let has_replaced =
+        w.host.member.healed.is_some_and(|healed| healed.member != own.id && is_today(healed.at_s));
+    demand(!has_replaced, "a member was already replaced today")
 }
 
 /// The record outlives what a quorum says now, so it must hold whatever happens to the other members.

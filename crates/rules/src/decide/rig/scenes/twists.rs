@@ -363,7 +363,7 @@ pub(super) const FOUND: [Twist; 65] = [
     twist("the log was deleted", |w| w.host.disk.deleted = w.own_status().and(Some(Deleted::Log))),
     twist("the data is damaged", |w| w.host.server.damage = Some("its database is corrupt")),
     twist("a member was replaced today", |w| {
-        w.host.member.healed = Some(Healed { at_s: w.now_s - 100, member: MemberId(7) });
+        w.host.member.healed = Some(Healed::damaged(MemberId(7), w.now_s - 100));
     }),
     twist("the data cannot be read", |w| {
         let is_still = w.host.server.service != Service::Running && own_status(w).is_none();

@@ -87,7 +87,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         Step::MoveDataAside { .. } => set_aside(model, number),
         Step::ReplaceDamaged { member, .. } => {
             model.units.get_mut(&number).ok_or_else(gone)?.host.member.healed =
-                Some(Healed { at_s: w.now_s, member: *member });
+                Some(Healed::damaged(*member, w.now_s));
             model.servers.disable(number);
             set_aside(model, number)
         }
@@ -157,8 +157,14 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             if let Some(change) = Planned::of_removal(*reason) {
                 model.compare_before(change, w)?;
             }
+            if *reason == Removal::Outvoted {
+                model.confirm_outvoted(*member, w)?;
+            }
             remove(model, number, *member, w)?;
-            if matches!(reason, Removal::Leaving | Removal::Diverged | Removal::FilesDeleted) {
+            if matches!(
+                reason,
+                Removal::Leaving | Removal::Diverged | Removal::Outvoted | Removal::FilesDeleted
+            ) {
                 model.units.get_mut(&number).ok_or_else(gone)?.host.member.dispensable = Some(*member);
             }
             Ok(())

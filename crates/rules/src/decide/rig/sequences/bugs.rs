@@ -10,6 +10,7 @@ use super::model::Model;
 use super::{deployed, play, play_on};
 use crate::hook_loop::bugs::LoopBug;
 use crate::remedy::Remedy;
+use crate::state::healed::Healed;
 use crate::step::StepKind;
 use crate::world::consistency::Planned;
 use crate::world::{Deleted, Health, Reading, World};
@@ -27,13 +28,21 @@ pub(super) enum Bug {
     OverlooksDueRestart,
     OverlooksFence,
     RestoreSetsNoStatus,
+    RestoreHoldsNoWrites,
+    OverlooksOldMembers,
+    TrustsOldFinding,
 }
 
 impl Bug {
     /// Hides from the rules what they need in order to decide correctly.
     pub fn distort(self, w: &mut World) {
         match self {
-            Bug::SkipsComparison(_) | Bug::InLoop(_) | Bug::RestoreSetsNoStatus => {}
+            Bug::SkipsComparison(_)
+            | Bug::InLoop(_)
+            | Bug::RestoreSetsNoStatus
+            | Bug::RestoreHoldsNoWrites
+            | Bug::TrustsOldFinding => {}
+            Bug::OverlooksOldMembers => w.etcd.silent_old_members = w.peers.units.keys().cloned().collect(),
             Bug::OverlooksDueRestart => w.host.server.restart_due = None,
             Bug::CountsLaggingAsHealthy => {
                 let lagging = w.etcd.health.values_mut().filter(|health| **health == Health::Lagging);
@@ -116,7 +125,13 @@ fn advice_that_gives_up_the_right_data_is_caught() {
         Remedy::ReplaceData(_) => Remedy::ReplaceData("etcd/1".into()),
         other => other,
     };
-    assert_caught(|model| model.misprint = misprint, &[DIVERGE, Compare(1)], "gives up the right data");
+    let inject = |model: &mut Model| {
+        model.misprint = misprint;
+        // Otherwise a hook replaces the member before the operator reads any advice.
+        model.units.get_mut(&0).unwrap().host.member.healed =
+            Some(Healed::damaged(MemberId(99), model.now_s));
+    };
+    assert_caught(inject, &[DIVERGE, Compare(1)], "gives up the right data");
 }
 
 #[test]
@@ -208,4 +223,28 @@ fn an_active_status_beside_a_fence_is_caught() {
 #[test]
 fn an_active_status_after_a_canceled_restore_is_caught() {
     assert_caught(bug(Bug::RestoreSetsNoStatus), &CANCELED_RESTORE, "during its unfinished restore");
+}
+
+#[test]
+fn a_write_beside_the_old_members_reads_is_caught() {
+    for injected in [Bug::RestoreHoldsNoWrites, Bug::OverlooksOldMembers] {
+        assert_caught(bug(injected), &[Restore(0), Hook(0)], "the old members serve reads");
+    }
+}
+
+/// The wrong value is overwritten and compacted after the finding.
+#[test]
+fn a_replacement_without_a_fresh_comparison_is_caught() {
+    let play_with = |bug| {
+        let mut model = deployed(3);
+        for op in [Diverge(1, Difference::ChangedValue), Compare(0)] {
+            super::happen(&mut model, op);
+        }
+        model.servers.all.get_mut(&1).unwrap().disk.as_mut().unwrap().corruption = None;
+        model.bug = bug;
+        model.hook(1);
+        model.fault
+    };
+    assert_eq!(play_with(None), None);
+    assert!(play_with(Some(Bug::TrustsOldFinding)).unwrap().contains("gives up the right data"));
 }

@@ -1,6 +1,6 @@
 //! Comparisons of the members, and the action `replace-data`, as in `src/act` and `src/actions`.
 
-use etcd_charm_ports::etcd::{Hash, Member};
+use etcd_charm_ports::etcd::{Hash, Member, MemberId};
 
 use super::acting::{Outcome, cluster, perform};
 use super::bugs::Bug;
@@ -9,7 +9,8 @@ use super::following;
 use super::model::Model;
 use super::observing::machine_at;
 use super::raft::{Entry, Machine};
-use crate::decide::members::divergence;
+use crate::decide::members::{divergence, outvoted};
+use crate::state::healed::Healed;
 use crate::step::StepError;
 use crate::world::World;
 use crate::world::comparison::{Answer, Comparison, Contents, Record, Verdict};
@@ -66,6 +67,24 @@ impl Model {
             None => Ok(()),
             Some(finding) => Err(StepError::Diverged(finding)),
         }
+    }
+
+    /// The comparison and the record before a hook removes its outvoted member, and the oracle's view of that removal.
+    pub fn confirm_outvoted(&mut self, member: MemberId, w: &World) -> Outcome {
+        let comparison = self.compare_for(w).ok_or(StepError::Failed("no quorum".into()))?;
+        if let Some(why) = outvoted::why_not_outvoted(&comparison, member)
+            .filter(|_| self.bug != Some(Bug::TrustsOldFinding))
+        {
+            return Err(StepError::Failed(why));
+        }
+        let number = w.unit.number();
+        if !self.is_corrupt(number) {
+            self.fault.get_or_insert(format!("a hook gives up the right data of etcd/{number}"));
+        }
+        self.units
+            .entry(number)
+            .and_modify(|unit| unit.host.member.healed = Some(Healed::outvoted(member, w.now_s)));
+        Ok(())
     }
 
     /// Returns the next stage of `replace-data`, or `None` if the action fails here.

@@ -227,6 +227,21 @@ fn a_member_that_returns_during_a_join_is_compared_before_the_join_continues() {
 }
 
 #[test]
+fn hooks_alone_replace_an_outvoted_member_once_a_day() {
+    for (unit, difference) in [0, 1].into_iter().zip(DIFFERENCES) {
+        let mut model = super::deployed(3);
+        for is_first_of_day in [true, false] {
+            model.diverge(unit, difference);
+            model.compare(2);
+            super::settling::run_hooks(&mut model);
+            assert_eq!(model.is_corrupt(unit), !is_first_of_day, "{difference:?}");
+            assert_eq!(super::is_settled(&model), is_first_of_day, "{difference:?}");
+        }
+        assert_eq!(super::play_on(model, &[]), Ok(()));
+    }
+}
+
+#[test]
 fn a_finding_is_shown_without_a_quorum() {
     use Op::*;
     let mut model = super::deployed(3);
@@ -276,7 +291,8 @@ fn a_departing_diverged_member_names_the_way_back_for_those_that_it_waits_for() 
 fn a_lost_quorum_is_rebuilt_from_the_right_data() {
     use Op::*;
     let mut model = super::deployed(5);
-    for op in [Diverge(0, Difference::ChangedValue), Compare(1), Hook(0), Hook(1)] {
+    // While a machine is off, no hook replaces the diverged member.
+    for op in [Diverge(0, Difference::ChangedValue), Compare(1), SwitchOff(4), Hook(0), Hook(1)] {
         super::happen(&mut model, op);
     }
     for unit in 2..5 {
