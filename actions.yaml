@@ -94,6 +94,12 @@ restore:
         Allow restoring a database whose integrity hash is missing or does not match, such as a member's data directory,
         or a snapshot that has been opened by `etcdutl hashkv`. The structure of the database is still checked, but its
         values are not. Writes that exist only in the member's write-ahead log are not restored.
+    accept-loss:
+      type: boolean
+      default: false
+      description: |
+        Set to true to restore although the cluster has keys in the legacy v2 store. The restore deletes those keys,
+        because only `snapshot keys-version=v2` saves them.
   additionalProperties: false
 list-changes:
   description: |

@@ -49,6 +49,7 @@ pub use place::{adopted_version, configured_room, has_users, old_records};
 pub use roll_call::RollCall;
 pub(crate) use service::time_to_read;
 pub use service::{last_exit, log_excerpt, log_excerpt_since_start};
+pub use v2_store::{clusters_v2_store, own_v2_store};
 
 use self::etcd::Viewpoint;
 use crate::servers::{Servers, own_endpoints};
@@ -172,7 +173,7 @@ pub async fn world(
     }
     service::judge(&mut host, &mut etcd).await;
     if is_for_rules {
-        etcd.v2_store = v2_store::look(facts, &host, &etcd.own_server).await;
+        etcd.v2_store = v2_store::look(&host, &etcd.own_server).await;
         host.software.tracked_channel = channel::tracked(facts, &host, &etcd).await;
     }
     let now_s = clock::now_s();
@@ -197,8 +198,8 @@ pub async fn world(
     if !is_for_rules {
         return Ok(Observation { world, roll_call });
     }
-    if world.needs_links() {
     world.etcd.silent_old_members = Box::pin(old_members::silent(&world)).await;
+    if world.needs_links() {
         world.etcd.links = links_now(&world).await;
     }
     if scope == Scope::Everything {

@@ -49,6 +49,7 @@ pub(crate) struct Parameters {
     target: String,
     skip_backup: bool,
     skip_hash_check: bool,
+    accept_loss: bool,
     #[serde(flatten)]
     stored_state: StoredState,
 }
@@ -60,6 +61,7 @@ impl Default for Parameters {
             target: HOME.to_owned(),
             skip_backup: true,
             skip_hash_check: false,
+            accept_loss: false,
             stored_state: StoredState::default(),
         }
     }
@@ -141,8 +143,16 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     }
     let target = place_for_old_data(&world, parameters).await?;
     let attached = parameters.unpack(origin, &world, tools).await?;
+    let v2_store = observe::clusters_v2_store(&world).await;
+    if let Some(keys) = attached.lost_v2_keys(&v2_store).filter(|_| !parameters.accept_loss) {
+        bail!(
+            "nothing was changed: {keys}, so the restore would delete them; save them with juju run {} snapshot \
+             keys-version=v2, then run restore again with accept-loss=true",
+            world.unit
+        );
+    }
     let Preflight { mut results, mut warnings, prepared, clients, summary } =
-        preflight::run(&world, &attached, tools).await;
+        preflight::run(&world, &attached, &v2_store, tools).await;
     let Prepared { plan, data, token, admitted, .. } = match prepared {
         Ok(prepared) => prepared,
         Err(refusal) => return Ok(Report::ended(results, Err(refusal))),
@@ -179,6 +189,10 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     }
     let exposed = exchanged?;
     tell_others(call).await?;
+    if hold.is_some() && exposed.is_none() {
+        results.extend(remaining_hold(call).await.map(|hold| ("restore.writes".to_owned(), hold)));
+    }
+    warnings.extend(exposed);
     results.insert("summary".to_owned(), format!("Restored {summary}"));
     let optional = [
         ("restore.old-data", (!journal.from_nothing).then(|| observe::settled_path(&journal.kept))),
@@ -189,10 +203,6 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     Ok(Report::of(results))
 }
 
-    if hold.is_some() && exposed.is_none() {
-        results.extend(remaining_hold(call).await.map(|hold| ("restore.writes".to_owned(), hold)));
-    }
-    warnings.extend(exposed);
 /// What the operator has lost, has still to do, and can do about it.
 fn afterwards(world: &World, attached: &Attached, clients: &Clients, saved: Option<&Path>) -> Results {
     let others: Vec<String> = world.peers.existing().map(|(unit, _)| unit.to_string()).collect();
@@ -245,16 +255,6 @@ async fn tell_others(call: Call<'_>) -> Result<()> {
     check_in_effect(Journal::read()?.as_ref(), leads)
 }
 
-fn check_in_effect(journal: Option<&Journal>, leads: bool) -> Result<()> {
-    ensure!(
-        leads && journal.is_some_and(|journal| journal.phase == Phase::Restored),
-        "this unit is no longer the leader or is being removed, so the restore is being rolled back to the \
-         previous data: restart any clients that cache keys, because they may have seen the restored data, \
-         and run restore on the leader (marked with * in juju status)"
-    );
-    Ok(())
-}
-
 /// What the restored cluster waits for before it accepts writes; `None` if its hold has been lifted already.
 async fn remaining_hold(call: Call<'_>) -> Option<String> {
     match call.look_again().await {
@@ -265,6 +265,16 @@ async fn remaining_hold(call: Call<'_>) -> Option<String> {
             "the restored cluster may reject writes until the old members stop; see juju status".to_owned(),
         ),
     }
+}
+
+fn check_in_effect(journal: Option<&Journal>, leads: bool) -> Result<()> {
+    ensure!(
+        leads && journal.is_some_and(|journal| journal.phase == Phase::Restored),
+        "this unit is no longer the leader or is being removed, so the restore is being rolled back to the \
+         previous data: restart any clients that cache keys, because they may have seen the restored data, \
+         and run restore on the leader (marked with * in juju status)"
+    );
+    Ok(())
 }
 
 /// The directory in which the present data is saved first; `None` if that is not wanted, or there is no data. Fails if

@@ -16,14 +16,14 @@ use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::paths::{COMMON, DATA};
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::decide::disasters::manual_restore;
-use etcd_charm_rules::world::OwnServer;
+use etcd_charm_rules::world::{Host, OwnServer};
 use serde::{Deserialize, Serialize};
 
 use self::target::{Target, archive_results, telling};
 use super::call::{Call, Observed};
 use super::cluster::{Cluster, own_client, why_silent};
 use super::report::{HOME, Report, Results};
-use crate::observe::Local;
+use crate::observe::{self, Local};
 use crate::servers::{Servers, own_endpoints};
 
 /// What is saved without a quorum, when a snapshot may be needed most.
@@ -91,8 +91,15 @@ async fn database(unit: &UnitName, look: &Local, target: &str, tools: &Tools) ->
     // compacted meanwhile, the count is unknown.
     let keys = client.count_keys(snapshot.revision).await.ok();
     results.extend(keys.map(|keys| ("snapshot.keys".to_owned(), keys.to_string())));
-    results.extend(warning.map(|warning| ("snapshot.warning".to_owned(), warning)));
+    let warnings = Vec::from_iter(warning.into_iter().chain(v2_warning(unit, &look.host).await));
+    results.extend((!warnings.is_empty()).then(|| ("snapshot.warning".to_owned(), warnings.join("; "))));
     Ok(results)
+}
+
+/// The warning for a snapshot or a backup that leaves out the keys of the v2 store.
+pub(super) async fn v2_warning(unit: &UnitName, host: &Host) -> Option<String> {
+    let keys = observe::own_v2_store(host).await.unprotected_keys()?;
+    Some(format!("{keys}; to save them: juju run {unit} snapshot keys-version=v2"))
 }
 
 /// A database keeps the version mark of a restored snapshot, so the `running` version alone does not decide this.

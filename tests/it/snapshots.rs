@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Instant;
 
+use crate::restoring::fetched_snapshot;
 use crate::sim::{Kind, Model};
 use crate::{PRESENT, on_kinds};
 
@@ -89,8 +90,33 @@ fn the_v2_store_is_saved_where_there_is_one(kind: Kind) {
          ETCDCTL_API=3 /snap/bin/etcd.etcdctl --endpoints {url} get new; kill $(cat pid)"
     );
     assert_eq!(model.shell("etcd/0", &serve), "/old/key1\n/old/key2\n/old/key3\nvalue2\n");
+    v2_keys_are_neither_called_saved_nor_deleted_unasked(&model, etcdctl);
+    model.shell("etcd/0", &format!("{etcdctl} set /old/key2 value2"));
     by_default_the_v2_store_stays_while_it_has_keys(&model, etcdctl);
     model.assert_no_hook_failed();
+}
+
+/// Takes a v2 store with three keys, and leaves it empty.
+fn v2_keys_are_neither_called_saved_nor_deleted_unasked(model: &Model, etcdctl: &str) {
+    let home = tempfile::tempdir().unwrap();
+    let unsaved = "the v2 store has 3 keys, which no backup or v3 snapshot contains";
+    for action in ["checkup", "snapshot", "create-backup"] {
+        let results = model.run_action("etcd/0", &[action]).to_string();
+        assert!(results.contains(unsaved), "{results}");
+        assert!(results.contains("juju run etcd/0 snapshot keys-version=v2"), "{results}");
+    }
+    model.attach(&format!("snapshot={}", fetched_snapshot(model, "etcd/0", &home, "v3"))).settle(1);
+    let refusal = model.failing_action("etcd/0", &["restore"]);
+    assert!(refusal.starts_with(&format!("nothing was changed: {unsaved}")), "{refusal}");
+    let check = model.run_action("etcd/0", &["restore", "check=true"]);
+    assert!(check["warning"].as_str().unwrap().contains(unsaved) && check["plan"].is_string(), "{check}");
+    assert_eq!(model.shell("etcd/0", &format!("{etcdctl} get /old/key2")), "value2\n");
+
+    assert_eq!(check["next"].as_str().unwrap().trim(), "juju run etcd/0 restore accept-loss=true --wait=30m");
+    model.run_action("etcd/0", &["restore", "accept-loss=true"]);
+    model.settle(1);
+    assert_eq!(model.shell("etcd/0", &format!("{etcdctl} ls /")).trim(), "");
+    assert!(model.run_action("etcd/0", &["snapshot"])["snapshot"]["warning"].is_null());
 }
 
 /// Without the option, the v2 store stays on while it has keys: on this unit without a restart, and on a unit

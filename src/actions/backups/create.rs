@@ -26,6 +26,7 @@ use crate::act::{await_backup_report, tell_service};
 use crate::actions::call::{Call, Observed};
 use crate::actions::comparing;
 use crate::actions::report::{Report, grouped};
+use crate::actions::snapshot;
 use crate::actions::snapshot::target::telling;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -47,14 +48,18 @@ pub(in crate::actions) async fn create(
     observed: &Observed,
     parameters: &Create,
 ) -> Result<Report> {
-    let mut report = back_up(call, observed.host()?, parameters).await;
+    let host = observed.host()?;
+    let report = back_up(call, host, parameters).await;
+    let mut warnings = Vec::new();
     if let Ok(world) = observed.world()
         && comparing::report_new_finding(call, world).await
-        && let Ok(report) = &mut report
     {
-        report.results.insert("backup.warning".to_owned(), format!("{DATA_DIFFERS}: see juju status"));
+        warnings.push(format!("{DATA_DIFFERS}: see juju status"));
     }
-    report
+    let mut report = report?;
+    warnings.extend(snapshot::v2_warning(&call.context.unit, host).await);
+    report.results.extend((!warnings.is_empty()).then(|| ("backup.warning".to_owned(), warnings.join("; "))));
+    Ok(report)
 }
 
 async fn back_up(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Report> {

@@ -14,7 +14,7 @@ use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::decide::disasters::restore_plan::{self, Plan, Snapshot};
 use etcd_charm_rules::world::room::SPARE_BYTES;
-use etcd_charm_rules::world::{Data, World};
+use etcd_charm_rules::world::{Data, V2Store, World};
 
 use super::super::alarms::in_words;
 use super::super::report::{Results, grouped};
@@ -190,6 +190,11 @@ impl Attached {
     pub fn v2_store(&self) -> Option<PathBuf> {
         matches!(self.content, Content::V2Store { .. })
             .then(|| self.scratch_dir.path().join(archive::V2_STORE))
+    }
+
+    /// The keys of the cluster's v2 store that it would delete, in words. A backup of v2 keys replaces them on purpose.
+    pub fn lost_v2_keys(&self, store: &V2Store) -> Option<String> {
+        store.unprotected_keys().filter(|_| self.v2_store().is_none())
     }
 
     /// What is built from it on this unit, or why it cannot be restored here.

@@ -29,14 +29,17 @@ pub(super) async fn run(
         bail!(why);
     }
     let attached = parameters.unpack(origin, world, tools).await?;
+    let v2_store = observe::clusters_v2_store(world).await;
     let Preflight { mut results, mut warnings, prepared, clients, summary } =
-        preflight::run(world, &attached, tools).await;
+        preflight::run(world, &attached, &v2_store, tools).await;
     let plan = Box::pin(async { rehearse(world, &attached, prepared?, parameters).await }).await;
     if let Ok(plan) = &plan {
         warnings.extend(parameters.ignored()?);
         results.insert("summary".to_owned(), format!("Would restore {summary}"));
         results.insert("plan".to_owned(), steps(world, &attached, plan, &clients).join("\n"));
-        results.insert("next".to_owned(), command(world, &attached, parameters)?);
+        let accept_loss = parameters.accept_loss || attached.lost_v2_keys(&v2_store).is_some();
+        let next = command(world, &attached, &Parameters { accept_loss, ..parameters.clone() })?;
+        results.insert("next".to_owned(), next);
         results.extend(
             (world.host.disk.data == Data::Present).then(|| ("gives-up".to_owned(), attached.given_up())),
         );
@@ -50,6 +53,9 @@ fn command(world: &World, attached: &Attached, parameters: &Parameters) -> Resul
     let mut words = attached.parameters().to_owned();
     if parameters.skip_hash_check {
         words += " skip-hash-check=true";
+    }
+    if parameters.accept_loss {
+        words += " accept-loss=true";
     }
     if !parameters.skip_backup {
         words += &format!(" skip-backup=false target={}", shlex::try_quote(&parameters.target)?);
@@ -98,15 +104,15 @@ fn steps(world: &World, attached: &Attached, plan: &Plan, clients: &Clients) -> 
             "{unit} will serve the snapshot as a new cluster, starting at revision {} or higher",
             plan.revision
         )),
+        plan.is_held.then(|| {
+            "the new cluster will reject writes until too few old members are running to serve reads"
+                .to_owned()
+        }),
         (!others.is_empty()).then(|| {
             format!(
                 "the other units will move their data aside and join the new cluster: {}",
                 others.join(", ")
             )
-        }),
-        plan.is_held.then(|| {
-            "the new cluster will reject writes until too few old members are running to serve reads"
-                .to_owned()
         }),
         Some(format!("finally, {}", clients.after_restore())),
     ];

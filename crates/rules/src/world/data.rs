@@ -1,5 +1,6 @@
 //! The member's data on disk, and why it is set aside.
 
+use etcd_charm_ports::plural::counted;
 use std::path::{Path, PathBuf};
 
 use etcd_charm_ports::paths;
@@ -95,16 +96,25 @@ pub enum V2Store {
     Off,
     /// It is served and holds no key.
     Empty,
-    /// It is served and holds keys.
-    Used,
+    /// It is served and holds this many keys.
+    Used(usize),
     /// It is served; whether it holds keys is unknown, with the reason.
     Unknown(String),
 }
 
 impl V2Store {
-    /// The answer matters only in a hook, and only with `enable_v2=auto`.
+    /// For an observation that has not asked the server.
     pub fn not_asked() -> V2Store {
         V2Store::Unknown("it was not asked".to_owned())
+    }
+
+    /// Its keys in words, if it is known to have any. No backup and no ordinary snapshot contains them.
+    pub fn unprotected_keys(&self) -> Option<String> {
+        let V2Store::Used(keys) = self else { return None };
+        Some(format!(
+            "the v2 store has {}, which no backup or v3 snapshot contains",
+            counted(*keys, "key", "keys")
+        ))
     }
 }
 

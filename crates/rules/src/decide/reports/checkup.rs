@@ -184,7 +184,7 @@ fn own_finding(topic: Topic, w: &World, measured: &Measured) -> Option<Finding> 
         Topic::SameData => cluster::same_data(w, measured),
         Topic::Alarms => cluster::alarms(w, measured),
         Topic::Links => cluster::links(w),
-        Topic::OtherProblems => None,
+        Topic::OtherProblems => backups::v2_keys(w),
         Topic::Certificates => exposure::certificates(w),
         Topic::ClientCertificates => client_certificates(w),
         Topic::Voters => cluster::voters(w),

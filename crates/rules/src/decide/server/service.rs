@@ -267,7 +267,7 @@ fn serves_v2(w: &World, options: &Options) -> bool {
         (EnableV2::On, _) => true,
         (EnableV2::Off, _) => false,
         (EnableV2::Auto, None) => w.peers.all().any(|peer| peer.record.serves_v2),
-        (EnableV2::Auto, Some(_)) => matches!(w.etcd.v2_store, V2Store::Used | V2Store::Unknown(_)),
+        (EnableV2::Auto, Some(_)) => matches!(w.etcd.v2_store, V2Store::Used(_) | V2Store::Unknown(_)),
     }
 }
 
@@ -346,7 +346,7 @@ mod tests {
         let serves = |w: &World| serves_v2(w, w.options.as_ref().unwrap());
         assert!(!serves(&w));
         for (store, wanted) in
-            [(V2Store::Used, true), (V2Store::Unknown("slow".into()), true), (V2Store::Empty, false)]
+            [(V2Store::Used(1), true), (V2Store::Unknown("slow".into()), true), (V2Store::Empty, false)]
         {
             w.etcd.v2_store = store;
             assert_eq!(serves(&w), wanted);

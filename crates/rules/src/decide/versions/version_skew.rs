@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn what_3_6_cannot_start_on_is_left_to_the_operator() {
         let mut w = mixed("3.5.26", "3.5.26");
-        w.etcd.v2_store = V2Store::Used;
+        w.etcd.v2_store = V2Store::Used(1);
         let migrate = "migrate them to v3, delete them";
         assert_eq!(
             why(&w, "3.6"),

@@ -93,6 +93,12 @@ pub(super) fn taken(w: &World) -> Option<Finding> {
     is_unconfirmed.then(|| Finding::new(problem).run(w, "health"))
 }
 
+pub(super) fn v2_keys(w: &World) -> Option<Finding> {
+    let keys = w.etcd.v2_store.unprotected_keys()?;
+    let problem = format!("{keys}; until they have moved to the v3 API, save them regularly");
+    Some(Finding::new(problem).run(w, "snapshot keys-version=v2"))
+}
+
 pub(super) fn keys(w: &World, measured: &Measured) -> Option<Finding> {
     if let Some(error) = settings(w)?.key_file.as_ref().and_then(|file| file.error.as_ref()) {
         return Some(Finding::new(format!("backup_identity: {error}")));

@@ -318,7 +318,7 @@ pub(super) fn gather(w: &mut World, scene: &Scene) {
     };
     (w.etcd.v2_store, w.host.member.old_records) = match scene.juju.v2_store {
         None => (V2Store::Off, Reading::Known(OldRecords::None)),
-        Some(true) => (V2Store::Used, Reading::Known(OldRecords::Keys("/old".into()))),
+        Some(true) => (V2Store::Used(1), Reading::Known(OldRecords::Keys("/old".into()))),
         Some(false) => (V2Store::not_asked(), Reading::Unknown("torn".into())),
     };
 }
