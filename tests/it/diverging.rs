@@ -64,7 +64,7 @@ pub fn a_member_with_other_data_is_named_and_replaced(model: &Model) {
 }
 
 /// No earlier comparison has recorded the difference, so the rolling restart itself must find it.
-fn a_changed_byte_is_found_before_any_stop(kind: Kind) {
+fn a_changed_byte_is_found_before_any_stop(kind: Kind) -> Model {
     let model = Model::with_cluster(kind, 3);
     let server_pids = || Vec::from_iter(model.units("etcd").iter().map(|unit| model.server_pid(unit)));
     let before = server_pids();
@@ -73,11 +73,16 @@ fn a_changed_byte_is_found_before_any_stop(kind: Kind) {
     model.configure("snapshot_count=10001").wait_idle("etcd");
     assert_eq!(server_pids(), before, "a member was stopped");
     model.wait_all_blocked("data of etcd/2 differs from the majority's");
+    model
 }
 
 #[test]
 fn a_changed_byte_is_found_before_any_stop_on_the_oldest_etcd() {
-    a_changed_byte_is_found_before_any_stop(crate::OLD_ETCD);
+    let model = a_changed_byte_is_found_before_any_stop(crate::OLD_ETCD);
+    // Without the daily limit, hooks replace the member and finish the change.
+    model.shell("etcd/2", "rm /var/lib/etcd-charm/healed.json");
+    model.check("etcd/2").settle(3);
+    assert_eq!(model.get("etcd/2", "/account"), "sum-1111");
 }
 
 #[test]

@@ -122,8 +122,8 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
     }
     let status = model.shown("etcd/1");
     assert!(status.starts_with("active Healthy with 3 known peers"), "{status}");
-    // The warning about the filled disk lasts until the next hook.
-    assert_eq!(told("etcd/1"), "active Healthy with 3 known peers");
+    // The warnings about the filled disk last until the built-in store has resumed, and a hook has seen that.
+    wait_until("the warnings to end", || told("etcd/1") == "active Healthy with 3 known peers");
     assert_eq!(model.run_action("etcd/2", &["alarm-list"])["alarms"], "none");
     model.etcdctl("etcd/2", "put key small");
     assert_eq!(model.run_action("etcd/0", &["maintain"])["disarmed"], "none");
