@@ -5,7 +5,7 @@ use std::process::Child;
 use serde_json::Value;
 
 use crate::incidents::assert_as_documented;
-use crate::sim::{ETCDCTL, Kind, Model, Writer};
+use crate::sim::{ETCDCTL, Kind, Model, Writer, wait_until};
 use crate::{defragmenting, on_kinds};
 
 on_kinds!(a_healthy_cluster_is_maintained: NEWEST_ETCD; ALL_WITHOUT_JUJU_4);
