@@ -86,3 +86,8 @@ fn the_operator_does_not_take_a_later_deletion_of_the_same_key_for_the_mistake()
         operator::undo(&mut scenes::stage(seed), false, None).unwrap();
     }
 }
+
+#[test]
+fn a_burst_that_was_undone_together_with_the_edits_beside_it_is_not_offered_again() {
+    operator::undo(&mut scenes::stage(930_182_000_424), false, None).unwrap();
+}

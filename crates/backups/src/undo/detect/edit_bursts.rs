@@ -247,6 +247,9 @@ impl Finder {
     /// Whether these edits were made at the time and in the place of those deletions, so that both may be one mistake.
     pub fn is_adjacent(&self, edits: &Burst<'_>, deletions: &Burst<'_>) -> bool {
         let Some(last) = deletions.deletions.last() else { return false };
+        if edits.helm.is_some() {
+            return false;
+        }
         if edits.first.at > last.first.at + PAUSE || edits.last().at + PAUSE < deletions.first.at {
             return false;
         }

@@ -32,10 +32,19 @@ pub(super) struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    /// `runs` has the prefixes of the receipts that `restore-keys` has left.
-    pub fn new(finder: &'a Finder, burst: &'a Burst<'a>, runs: &HashSet<Vec<u8>>) -> Entry<'a> {
+    /// `edits` has all bursts of edits, and `runs` the prefixes of the receipts that `restore-keys` has left.
+    pub fn new(
+        finder: &'a Finder,
+        burst: &'a Burst<'a>,
+        edits: &[Burst<'a>],
+        runs: &HashSet<Vec<u8>>,
+    ) -> Entry<'a> {
         let target = finder.target(burst);
-        let was_put_back = runs.contains(receipts::prefix(&target).as_bytes());
+        let has_run = |target: &Target| runs.contains(receipts::prefix(target).as_bytes());
+        // The operator may have chosen the command that also undoes the edits beside this burst.
+        let mut adjacent = edits.iter().filter(|it| finder.is_adjacent(it, burst));
+        let was_put_back = !runs.is_empty()
+            && (has_run(&target) || adjacent.any(|it| has_run(&joint_target(finder, burst, it))));
         let has_damage =
             finder.has_losses(burst) || finder.has_replacements(burst) || finder.has_lasting_edits(burst);
         let is_settled = !has_damage || (was_put_back && !burst.is_under_way());
@@ -101,15 +110,15 @@ impl<'a> Entry<'a> {
         if self.is_settled {
             return Vec::new();
         }
-        let candidates = edits.iter().filter(|it| {
-            it.helm.is_none() && self.finder.is_adjacent(it, self.burst) && self.finder.has_lasting_edits(it)
-        });
-        let Some(mut beside) = candidates.max_by_key(|it| it.edits.len()).cloned() else { return Vec::new() };
+        let candidates = edits
+            .iter()
+            .filter(|it| self.finder.is_adjacent(it, self.burst) && self.finder.has_lasting_edits(it));
+        let Some(beside) = candidates.max_by_key(|it| it.edits.len()) else { return Vec::new() };
         let heading = "  These keys were edited at the same time, and will be skipped by the command above. If they are part of the mistake, use instead:";
         let mut lines = vec![heading.to_owned()];
         lines.extend(names(&beside.edits).lines(DIRECTORIES_SHOWN));
-        beside.merge(self.burst);
-        self.alternative(lines, wording.way_back(&self.finder.target(&beside), false), wording)
+        let target = joint_target(self.finder, self.burst, beside);
+        self.alternative(lines, wording.way_back(&target, false), wording)
     }
 
     /// The lines and the command after them; nothing if that is the entry's own command.
@@ -173,6 +182,13 @@ impl<'a> Entry<'a> {
             if matches!(operation.verb, Verb::Upgrade(_)) { "upgrade or rollback" } else { "uninstall" };
         Some(format!("helm {verb} of {}", operation.release.name))
     }
+}
+
+/// The parameters that select a burst together with the edits beside it.
+fn joint_target<'a>(finder: &Finder, burst: &Burst<'a>, edits: &Burst<'a>) -> Target {
+    let mut both = edits.clone();
+    both.merge(burst);
+    finder.target(&both)
 }
 
 /// The keys without their fields.

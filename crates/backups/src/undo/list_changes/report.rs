@@ -245,12 +245,15 @@ impl Changes {
         lines
     }
 
-    fn entries<'a>(&'a self, bursts: Vec<&'a Burst<'a>>) -> Vec<Entry<'a>> {
-        bursts.into_iter().map(|burst| Entry::new(&self.finder, burst, &self.put_back)).collect()
+    fn entries<'a>(&'a self, bursts: Vec<&'a Burst<'a>>, ranking: &Ranking<'a>) -> Vec<Entry<'a>> {
+        bursts
+            .into_iter()
+            .map(|burst| Entry::new(&self.finder, burst, &ranking.edits, &self.put_back))
+            .collect()
     }
 
     fn list_deletions(&self, ranking: &Ranking<'_>, diffs: &FieldDiffs, wording: &dyn Wording) -> Listing {
-        let mut entries = self.entries(ranking.shown_deletions());
+        let mut entries = self.entries(ranking.shown_deletions(), ranking);
         entries.sort_by_key(|entry| entry.is_settled);
 
         let mut listing = Listing::default();
@@ -304,7 +307,7 @@ impl Changes {
         if count == 0 {
             return;
         }
-        let entries = self.entries(ranking.shown_edits());
+        let entries = self.entries(ranking.shown_edits(), ranking);
         if listing.revision_before.is_none()
             && entries.len() == count
             && let Some(only) = self.only_candidate(&entries)
