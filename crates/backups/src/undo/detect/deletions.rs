@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use super::cascade::{ChangeKind, Event};
-use super::values::{Comparison, Effect};
+use super::values::{Comparison, Effect, Property};
 use crate::format::names::Point;
 use crate::time::Timestamp;
 use crate::undo::hashed;
@@ -55,6 +55,8 @@ pub(crate) struct Deletion {
     realm: usize,
     /// When the oldest of the keys was first put; `None` if the log shows no put of one of them.
     first_put: Option<Point>,
+    /// Neither the log nor the baseline shows whether one of the keys had a lease.
+    is_lease_unknown: bool,
     /// When the key was created, if it is a single one and the log shows that.
     pub created: Option<Point>,
 }
@@ -161,12 +163,15 @@ impl Deletions {
         if goes_on {
             return;
         }
-        let had_lease = event.object.is_some_and(|it| it.expires()) || written.is_some_and(|it| it.has_lease);
+        let had_lease = event.object.is_some_and(|it| it.expires())
+            || written.is_some_and(|it| it.has_lease)
+            || comparison.previous_property == Some(Property::Leased);
         let is_routine = had_lease || (cause.is_derived && cause.parent.is_none());
         if !is_routine {
             self.note_deletion(point, key, event, written);
             if let Some(deletion) = self.all.get_mut(&point.revision) {
                 deletion.balance ^= share(key, comparison.before);
+                deletion.is_lease_unknown |= written.is_none() && comparison.before.is_none();
             }
         } else if event.kind == ChangeKind::Deleted {
             self.routine.add(kind(&event.change.key, event.object), 1);
@@ -278,6 +283,7 @@ impl Deletions {
             family: family(name, event.object).len(),
             realm: event.object.map_or(stem(name), |it| it.root).len(),
             first_put,
+            is_lease_unknown: false,
             created: written.filter(|it| it.is_new).map(|it| it.first),
         };
         self.all.insert(point.revision, deletion);
@@ -326,10 +332,10 @@ impl Deletions {
             && (top.first_put.is_some() || is_early)
     }
 
-    /// Whether the keys probably had a lease. The log shows that only with a put, so for older keys their family tells.
+    /// Whether the keys probably had a lease. If their last put is unknown, their family tells.
     pub fn may_have_expired(&self, deletion: &Deletion) -> bool {
         let Some(family) = self.families.get(&hashed(deletion.family())) else { return false };
-        deletion.first_put.is_none()
+        deletion.is_lease_unknown
             && family.puts_without_lease == 0
             && deletion.count <= family.puts_with_lease
     }

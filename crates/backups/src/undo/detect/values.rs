@@ -5,10 +5,11 @@
 
 use std::collections::HashMap;
 
-use etcd_charm_ports::etcd::Revision;
+use etcd_charm_ports::etcd::{Revision, Stored};
 
 use super::cascade::{ChangeKind, Event};
 use super::helm::{Record, is_disposable_hook};
+use crate::restore::records;
 use crate::undo::keys::kubernetes::{Content, Object, Roots};
 use crate::undo::keys::selection::Selection;
 use crate::undo::keys::summary::{Fingerprint, Summary, Tool};
@@ -46,10 +47,15 @@ pub(crate) enum Property {
     Disposable,
     /// This Helm record is readable, and says that its revision is not the deployed one.
     UndeployedRelease,
+    /// The key is deleted when its lease ends.
+    Leased,
 }
 
 impl Property {
-    fn find(object: Option<Object<'_>>, value: &[u8]) -> Option<Property> {
+    fn find(object: Option<Object<'_>>, value: &[u8], lease: i64) -> Option<Property> {
+        if lease != 0 {
+            return Some(Property::Leased);
+        }
         let object = object?;
         if Record::of(object).is_some() {
             let status = Content::of(value)?.label("status")?;
@@ -107,12 +113,16 @@ impl Baseline {
         Baseline { values, roots: Roots::default() }
     }
 
-    /// Takes in a key's value, or its deletion.
-    pub fn set(&mut self, key: &[u8], value: Option<&[u8]>, revision: i64) {
+    /// Takes in a database's record of a key's value, or of its deletion.
+    pub fn add(&mut self, record: &Stored) {
+        self.set(&record.key, records::value(record), record.lease, record.revision);
+    }
+
+    fn set(&mut self, key: &[u8], value: Option<&[u8]>, lease: i64, revision: i64) {
         self.roots.learn(key, value.unwrap_or_default());
         let object = self.roots.object(key);
         if self.values.follows(key, object) {
-            self.values.replace_property(key, object, value);
+            self.values.replace_property(key, object, value, lease);
             let known =
                 value.map(|value| Known { fingerprint: Summary::of(key, value).fingerprint, revision });
             self.values.replace(key, known);
@@ -126,7 +136,7 @@ impl Baseline {
         }
         self.values.revision = revision.number;
         for change in &revision.changes {
-            self.set(&change.key, change.value.as_deref(), revision.number);
+            self.set(&change.key, change.value.as_deref(), change.lease, revision.number);
         }
     }
 }
@@ -188,8 +198,9 @@ impl Values {
         key: &[u8],
         object: Option<Object<'_>>,
         value: Option<&[u8]>,
+        lease: i64,
     ) -> Option<Property> {
-        match value.and_then(|value| Property::find(object, value)) {
+        match value.and_then(|value| Property::find(object, value, lease)) {
             Some(property) if self.properties.len() < KEYS_MAX => {
                 self.properties.insert(hashed(key), property)
             }
@@ -204,7 +215,8 @@ impl Values {
         if !self.follows(key, event.object) {
             return Comparison::default();
         }
-        let previous_property = self.replace_property(key, event.object, event.change.value.as_deref());
+        let previous_property =
+            self.replace_property(key, event.object, event.change.value.as_deref(), event.change.lease);
         let Some(value) = &event.change.value else {
             let before = self.replace(key, None).map(|it| it.fingerprint);
             return Comparison { before, previous_property, ..Comparison::default() };

@@ -28,10 +28,7 @@ pub(super) async fn read_baseline(
     }
     reader.progress.say("reading the earlier values");
     let baseline = Baseline::new(selection.clone(), plan.full.id.revision);
-    let set = |baseline: &mut Baseline, record: &Stored| {
-        baseline.set(&record.key, records::value(record), record.revision);
-    };
-    let mut baseline = records::fold(reader.scratch_dir.join(DATABASE), baseline, set).await?;
+    let mut baseline = records::fold(reader.scratch_dir.join(DATABASE), baseline, Baseline::add).await?;
     let advance = |revision: Revision| {
         if revision.number <= plan.revision {
             baseline.advance(&revision);

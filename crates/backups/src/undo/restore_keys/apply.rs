@@ -111,7 +111,7 @@ impl<B: Backend> Run<'_, B> {
         let mut baseline = Baseline::new(target.selection.clone(), target.revision);
         let learn = async |batch: Vec<Stored>| {
             for stored in &batch {
-                baseline.set(&stored.key, Some(&stored.value), stored.revision);
+                baseline.add(stored);
             }
             Ok(())
         };

@@ -81,7 +81,7 @@ fn baseline(etcd: &Etcd, selection: &Selection) -> Result<Baseline> {
     let revision = etcd.revision() - etcd.log().len() as i64;
     let mut baseline = Baseline::new(selection.clone(), revision);
     for stored in etcd.rebuild(revision).values() {
-        baseline.set(&stored.key, Some(&stored.value), stored.revision);
+        baseline.add(stored);
     }
     Ok(baseline)
 }
