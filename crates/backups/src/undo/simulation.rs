@@ -9,6 +9,7 @@ mod cluster;
 mod defects;
 mod etcd;
 mod examples;
+mod large;
 mod operator;
 mod oracle;
 mod printed;
@@ -47,10 +48,13 @@ fn the_printed_commands_undo_a_mistake_or_say_what_differs() {
     let mut finished = Score::default();
     let mut under_way = Score::default();
     let mut with_edits = Score::default();
+    let mut shapes = Score::default();
     let mut lies = BTreeMap::<_, Vec<String>>::new();
     for seed in shown.map_or(first..first + count, |seed| seed..seed + 1) {
         let mut scene = scenes::stage(seed);
-        let score = if scene.cluster.has_erred_by_edit() {
+        let score = if scene.has_shape {
+            &mut shapes
+        } else if scene.cluster.has_erred_by_edit() {
             &mut with_edits
         } else if scene.cluster.is_mistake_under_way() {
             &mut under_way
@@ -68,13 +72,19 @@ fn the_printed_commands_undo_a_mistake_or_say_what_differs() {
             }
         }
     }
-    println!("finished: {finished:?}\nunder way: {under_way:?}\nwith edits: {with_edits:?}");
+    println!(
+        "finished: {finished:?}\nunder way: {under_way:?}\nwith edits: {with_edits:?}\nshapes: {shapes:?}"
+    );
     for (kind, all) in &lies {
         println!("{kind:?}, {} times:\n  {}", all.len(), all[..all.len().min(8)].join("\n  "));
     }
     assert!(lies.is_empty());
     if shown.is_none() && count >= SEEDS_FOR_SHARES {
         assert!(!finished.falls_short_of(0.9), "under 9 in 10 finished deletions have come back exactly");
+        assert!(
+            !shapes.falls_short_of(0.9),
+            "under 9 in 10 deletions of unusual keys have come back exactly"
+        );
         assert!(!with_edits.falls_short_of(0.8), "under 8 in 10 mistakes with edits were undone exactly");
         assert!(!under_way.falls_short_of(0.5), "most mistakes under way are only warned of");
     }

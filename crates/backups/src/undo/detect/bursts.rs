@@ -11,6 +11,7 @@ use super::deletions::{Deletion, LEAP};
 use super::edits::Edit;
 use super::finder::Finder;
 use super::helm::Operation;
+use super::sweeps;
 use crate::format::names::Point;
 use crate::time::Timestamp;
 use crate::undo::keys::counts::Names;
@@ -31,7 +32,28 @@ pub(crate) struct Burst<'a> {
     pub helm: Option<Operation<'a>>,
 }
 
-/// The burst that a deletion in some realm would join.
+/// The deletions that may share a burst.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Scope<'a> {
+    /// The objects below an API server's root.
+    Objects(&'a [u8]),
+    Realm(&'a [u8]),
+    Sweep,
+}
+
+impl<'a> Scope<'a> {
+    fn of(deletion: &'a Deletion, swept: &HashSet<i64>) -> Scope<'a> {
+        if deletion.has_objects {
+            Scope::Objects(deletion.realm())
+        } else if swept.contains(&deletion.first.revision) {
+            Scope::Sweep
+        } else {
+            Scope::Realm(deletion.realm())
+        }
+    }
+}
+
+/// The burst that a deletion in some scope would join.
 struct Lane<'a> {
     burst: usize,
     last: &'a Deletion,
@@ -80,17 +102,21 @@ impl Finder {
 
     /// All bursts of deletions, in the order in which they began.
     pub fn deletion_bursts(&self) -> Vec<Burst<'_>> {
+        let mut plain = Vec::from_iter(self.notable());
+        plain.retain(|it| !it.has_objects && !self.deletions.may_have_expired(it));
+        let swept = sweeps::swept(&plain);
         // A burst also goes on after a finalizer has let an object go, since its dependents are deleted only then.
         let mut moments = Vec::from_iter(self.notable().flat_map(|it| [(it.first, it), (it.last, it)]));
         moments.sort_by_key(|(point, _)| *point);
         moments.dedup_by_key(|(point, _)| *point);
         let mut bursts: Vec<Burst<'_>> = Vec::new();
         let mut burst_of: HashMap<i64, usize> = HashMap::new();
-        let mut lanes: HashMap<&[u8], Lane<'_>> = HashMap::new();
+        let mut lanes: HashMap<Scope<'_>, Lane<'_>> = HashMap::new();
         for (point, deletion) in moments {
             let known = burst_of.get(&deletion.first.revision).copied();
             let inherited = deletion.parent.and_then(|parent| burst_of.get(&parent).copied());
-            let lane = lanes.get(deletion.realm()).filter(|lane| lane.goes_on_with(deletion));
+            let scope = Scope::of(deletion, &swept);
+            let lane = lanes.get(&scope).filter(|lane| lane.goes_on_with(deletion));
             let burst = known.or(inherited).or(lane.map(|lane| lane.burst)).unwrap_or(bursts.len());
             if burst == bursts.len() {
                 bursts.push(Burst::starting(deletion.first));
@@ -100,7 +126,7 @@ impl Finder {
                 burst_of.insert(deletion.first.revision, burst);
             }
             if self.may_cause_more(point, deletion) {
-                lanes.insert(deletion.realm(), Lane { burst, last: deletion, at: point.at });
+                lanes.insert(scope, Lane { burst, last: deletion, at: point.at });
             }
         }
         bursts

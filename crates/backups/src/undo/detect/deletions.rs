@@ -13,7 +13,7 @@ use crate::time::Timestamp;
 use crate::undo::hashed;
 use crate::undo::keys::counts::Tally;
 use crate::undo::keys::kubernetes::Object;
-use crate::undo::keys::selection::{common, directory, shown, stem};
+use crate::undo::keys::selection::{common, directory, realm, shown};
 use crate::undo::keys::summary::Fingerprint;
 
 /// The most deletions that are kept.
@@ -49,9 +49,11 @@ pub(crate) struct Deletion {
     /// The first revision of the deletion from which this one follows.
     pub parent: Option<i64>,
     pub is_derived: bool,
+    /// One of the keys is an object of Kubernetes.
+    pub has_objects: bool,
     /// The length of the prefix that is the key's family.
     family: usize,
-    /// The length of the prefix that is the API server's root, or a plain key's first part.
+    /// The length of the prefix that is the API server's root, or a plain key's realm.
     realm: usize,
     /// When the oldest of the keys was first put; `None` if the log shows no put of one of them.
     first_put: Option<Point>,
@@ -267,6 +269,7 @@ impl Deletions {
             deletion.realm = deletion.realm.min(deletion.key.len());
             deletion.first_put = deletion.first_put.min(first_put);
             deletion.created = None;
+            deletion.has_objects |= event.object.is_some();
             return;
         }
         let deletion = Deletion {
@@ -280,8 +283,9 @@ impl Deletions {
             kind: event.kind,
             parent: event.cause.parent,
             is_derived: event.cause.is_derived,
+            has_objects: event.object.is_some(),
             family: family(name, event.object).len(),
-            realm: event.object.map_or(stem(name), |it| it.root).len(),
+            realm: event.object.map_or(realm(name), |it| it.root).len(),
             first_put,
             is_lease_unknown: false,
             created: written.filter(|it| it.is_new).map(|it| it.first),

@@ -13,7 +13,7 @@ use crate::format::names::Point;
 use crate::time::Timestamp;
 use crate::undo::hashed;
 use crate::undo::keys::counts::Names;
-use crate::undo::keys::selection::{common, stem};
+use crate::undo::keys::selection::{common, realm};
 use crate::undo::keys::summary::{Fingerprint, Tool};
 
 /// The maximum number of edits that are kept, of keys in a [`Latest`], and of keys whose streaks are followed.
@@ -45,7 +45,7 @@ pub(crate) struct Edit {
     pub is_readable: bool,
     /// The object is encrypted, so this may be a write of its status.
     pub may_be_status: bool,
-    /// The length of the prefix that is the API server's root, or a plain key's first part.
+    /// The length of the prefix that is the API server's root, or a plain key's realm.
     realm: usize,
 }
 
@@ -64,7 +64,7 @@ impl Edit {
             is_object: event.object.is_some(),
             is_readable: comparison.is_readable,
             may_be_status: event.object.is_some_and(|it| it.may_hide_status(value)),
-            realm: event.object.map_or(stem(key), |it| it.root).len(),
+            realm: event.object.map_or(realm(key), |it| it.root).len(),
         }
     }
 

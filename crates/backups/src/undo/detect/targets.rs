@@ -6,7 +6,7 @@ use super::bursts::Burst;
 use super::finder::Finder;
 use crate::undo::command::{TYPABLE_MAX, Target, Through, selecting, typable};
 use crate::undo::keys::kubernetes::{Object, Roots};
-use crate::undo::keys::selection::{Selection, common, directory};
+use crate::undo::keys::selection::{Selection, common, directory, first_part};
 
 impl Finder {
     pub fn target(&self, burst: &Burst<'_>) -> Target {
@@ -65,9 +65,9 @@ impl Finder {
             // A namespace's objects are excepted with it.
             let parent = other.parent.and_then(|parent| self.deletions.all.get(&parent));
             let namespace = parent.filter(|it| self.is_namespace(it));
-            others.push(
-                namespace.into_iter().chain([other]).flat_map(|it| [it.family(), &it.key[..]]).collect(),
-            );
+            let application = if other.has_objects { other.realm() } else { first_part(&other.key) };
+            let narrower = namespace.into_iter().chain([other]).flat_map(|it| [it.family(), &it.key[..]]);
+            others.push([application].into_iter().chain(narrower).collect());
         }
         let mut prefixes = BTreeSet::new();
         let mut bytes = 0;

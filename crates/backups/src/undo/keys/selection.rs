@@ -64,7 +64,7 @@ pub(crate) fn directory(key: &[u8]) -> &[u8] {
 }
 
 /// A key's first part, or what stands before its first number.
-pub(crate) fn stem(key: &[u8]) -> &[u8] {
+fn stem(key: &[u8]) -> &[u8] {
     for (at, byte) in key.iter().enumerate().skip(1) {
         if matches!(byte, b'/' | b':') {
             return &key[..=at];
@@ -74,6 +74,20 @@ pub(crate) fn stem(key: &[u8]) -> &[u8] {
         }
     }
     key
+}
+
+/// A key up to its first slash or colon. The keys that have none share one first part, apart from a leading slash.
+pub(crate) fn first_part(key: &[u8]) -> &[u8] {
+    match key.iter().skip(1).position(|byte| matches!(byte, b'/' | b':')) {
+        Some(at) => &key[..at + 2],
+        None if key.starts_with(b"/") => &key[..1],
+        None => &[],
+    }
+}
+
+/// The prefix that a plain key probably shares with all keys of its application: its first part, up to a number.
+pub(crate) fn realm(key: &[u8]) -> &[u8] {
+    common(first_part(key), stem(key))
 }
 
 /// The prefix that two keys have in common.

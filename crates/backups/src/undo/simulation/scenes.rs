@@ -1,15 +1,18 @@
 //! What a seed chooses: the keys of a cluster, its ordinary traffic, the mistake, and when somebody notices it.
 
 mod edits;
+mod shapes;
 
 use super::cluster::{APPLY, Actor, Cluster, Deed, Motive, Step};
 use super::values::{
     CLAIMS, DEFINITIONS, DEPLOYMENTS, Encrypted, NAMESPACES, PLAIN, Thing, VOLUMES, WIDGETS,
 };
+use shapes::Shape;
 
 /// For how many milliseconds the ordinary traffic is planned.
 const TRAFFIC_MS: u64 = 780_000;
 const TEAMS: [&str; 3] = ["shop", "shop-2", "blog"];
+const PLAIN_ROOTS: [&str; 4] = ["/app/", "my app/", "/k8s/v1/", "app:"];
 const RECORD: &str = "sh.helm.release.v1.web.v3";
 const DEFINITION: &str = "widgets.example.org";
 
@@ -19,6 +22,7 @@ pub struct Scene {
     pub name: String,
     /// The key, if the operator knows that the mistake was made with a single one.
     pub key: Option<String>,
+    pub has_shape: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -46,7 +50,31 @@ struct Stage {
     is_kubernetes: bool,
 }
 
+/// One seed in ten stages a [`Shape`]. The choice draws no random number, so that the other seeds keep their histories.
 pub fn stage(seed: u64) -> Scene {
+    match seed % 30 {
+        5 => stage_shape(seed, Shape::Hashes),
+        15 => stage_shape(seed, Shape::Tenants),
+        25 => stage_shape(seed, Shape::Registry),
+        _ => stage_mistake(seed),
+    }
+}
+
+fn stage_shape(seed: u64, shape: Shape) -> Scene {
+    let mut random = fastrand::Rng::with_seed(seed);
+    let root = random.choice(PLAIN_ROOTS).unwrap();
+    let mut stage = Stage { cluster: Cluster::new(random, Encrypted::Nothing), root, is_kubernetes: false };
+    stage.furnish_application();
+    stage.plan_application();
+    let keys = stage.furnish_shape(shape);
+    stage.cluster.etcd.back_up();
+    stage.wait(360_000..480_000);
+    stage.plant_shape(keys);
+    stage.wait(1000..180_000);
+    Scene { cluster: stage.cluster, name: format!("{shape:?} beside {root}"), key: None, has_shape: true }
+}
+
+fn stage_mistake(seed: u64) -> Scene {
     use Mistake::{Definition, Deleted, Many, Namespace, Overwritten, Range, Volumes};
     let mut random = fastrand::Rng::with_seed(seed);
     let is_kubernetes = random.u8(..4) > 0;
@@ -70,7 +98,7 @@ pub fn stage(seed: u64) -> Scene {
             ],
         )
     } else {
-        (&["/app/", "my app/", "/k8s/v1/", "app:"], &[Range, Range, Many, Many, Deleted, Overwritten])
+        (&PLAIN_ROOTS, &[Range, Range, Many, Many, Deleted, Overwritten])
     };
     let root = *random.choice(roots).unwrap();
     let mistake = match random.u8(..10) {
@@ -94,7 +122,12 @@ pub fn stage(seed: u64) -> Scene {
     stage.wait(360_000..480_000);
     let key = stage.plant(mistake);
     stage.wait_until_noticed();
-    Scene { cluster: stage.cluster, name: format!("{mistake:?} below {root}, {encrypted:?} encrypted"), key }
+    Scene {
+        cluster: stage.cluster,
+        name: format!("{mistake:?} below {root}, {encrypted:?} encrypted"),
+        key,
+        has_shape: false,
+    }
 }
 
 impl Stage {
