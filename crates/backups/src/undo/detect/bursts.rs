@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use super::cascade::ChangeKind;
-use super::deletions::{Deletion, LEAP};
+use super::deletions::Deletion;
 use super::edits::Edit;
 use super::finder::Finder;
 use super::helm::Operation;
@@ -20,7 +20,7 @@ use crate::undo::keys::selection::directory;
 
 /// The pause that ends a burst, and the one that ends it between keys of one directory.
 pub(crate) const PAUSE: Duration = Duration::from_secs(5);
-const DIRECTORY_PAUSE: Duration = Duration::from_secs(15);
+pub(super) const DIRECTORY_PAUSE: Duration = Duration::from_secs(15);
 
 /// Deletions and edits that belong together, each in the order of their first revisions.
 #[derive(Debug, Clone)]
@@ -64,15 +64,14 @@ impl Lane<'_> {
     fn goes_on_with(&self, next: &Deletion) -> bool {
         let is_beside = directory(&self.last.key) == directory(&next.key);
         let pause = if is_beside { DIRECTORY_PAUSE } else { PAUSE };
-        let leaps = self.last.count.max(next.count) >= LEAP * self.last.count.min(next.count);
-        next.first.at <= self.at + pause && !leaps
+        next.first.at <= self.at + pause && !self.last.leaps_to(next)
     }
 }
 
 impl Finder {
-    /// The object that was removed, if it was a single one.
+    /// The object that was removed, unless a revision has deleted several.
     pub fn object<'a>(&self, deletion: &'a Deletion) -> Option<Object<'a>> {
-        if deletion.count == 1 { self.cascades.roots.object(&deletion.key) } else { None }
+        deletion.object(&self.cascades.roots)
     }
 
     pub(super) fn is_namespace(&self, deletion: &Deletion) -> bool {
@@ -126,7 +125,10 @@ impl Finder {
                 burst_of.insert(deletion.first.revision, burst);
             }
             if self.may_cause_more(point, deletion) {
-                lanes.insert(scope, Lane { burst, last: deletion, at: point.at });
+                // A run keeps its burst open until its end, whatever else joins the burst meanwhile.
+                let open_until = lanes.get(&scope).filter(|lane| lane.burst == burst).map(|lane| lane.at);
+                let at = point.at.max(deletion.last_begun.at).max(open_until.unwrap_or_default());
+                lanes.insert(scope, Lane { burst, last: deletion, at });
             }
         }
         bursts
@@ -197,6 +199,11 @@ impl<'a> Burst<'a> {
     /// Whether Kubernetes has yet to delete an object that it has marked.
     pub fn is_under_way(&self) -> bool {
         self.deletions.iter().any(|it| it.kind != ChangeKind::Deleted && it.back == 0 && !it.is_derived)
+    }
+
+    /// The start of its last deletion.
+    pub fn last_begun(&self) -> Option<Point> {
+        self.deletions.iter().map(|it| it.last_begun).max()
     }
 
     pub fn last(&self) -> Point {

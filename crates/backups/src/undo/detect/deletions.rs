@@ -3,21 +3,24 @@
 //! Routine is what had a lease, what controllers replace while its owner stays, and what belongs to a family of keys
 //! that are created and deleted in turns, such as a queue.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+mod bounds;
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::cascade::{ChangeKind, Event};
 use super::values::{Comparison, Effect, Property};
 use crate::format::names::Point;
 use crate::time::Timestamp;
+use crate::undo::command::Target;
 use crate::undo::hashed;
 use crate::undo::keys::counts::Tally;
-use crate::undo::keys::kubernetes::Object;
+use crate::undo::keys::kubernetes::{Object, Roots};
 use crate::undo::keys::selection::{common, directory, realm, shown};
 use crate::undo::keys::summary::Fingerprint;
+pub(crate) use bounds::Forgotten;
 
-/// The most deletions that are kept.
-const DELETIONS_MAX: usize = 50_000;
 /// The most keys whose puts are remembered, in each of two generations.
 const WRITTEN_MAX: usize = 200_000;
 /// The most deleted keys of which it is noticed that they are put again.
@@ -27,17 +30,22 @@ const FAMILIES_MAX: usize = 20_000;
 /// After so many turns of creation and deletion, a family's deletions are routine.
 const TURNS: u32 = 3;
 /// Revisions whose deletions differ by this factor do not belong together: a range was deleted amid the usual work.
-pub(crate) const LEAP: u64 = 10;
+const LEAP: u64 = 10;
 
-/// One key that was marked or deleted, or all keys that one revision has deleted.
+/// One key that was marked or deleted, or all keys that one revision has deleted. If there are very many deletions, it
+/// stands for a run of them in one family.
 #[derive(Debug)]
 pub(crate) struct Deletion {
     pub first: Point,
     /// The last mark or the deletion.
     pub last: Point,
+    /// The start of the last deletion in a run; otherwise the same as `first`.
+    pub last_begun: Point,
     /// The key, or the prefix that all the keys have in common.
     pub key: Vec<u8>,
     pub count: u64,
+    /// The most keys that one revision has deleted.
+    pub per_revision: u64,
     /// How many of the keys were put again, or have lost their mark.
     pub back: u64,
     /// A client has created one of the keys again.
@@ -75,6 +83,27 @@ impl Deletion {
 
     pub fn realm(&self) -> &[u8] {
         &self.key[..self.realm]
+    }
+
+    /// The object that was removed, unless a revision has deleted several. For a run, only the name is incomplete.
+    pub fn object(&self, roots: &Roots) -> Option<Object<'_>> {
+        if self.per_revision == 1 { roots.object(&self.key) } else { None }
+    }
+
+    /// Whether one of the two has deleted far more keys in one revision than the other.
+    pub fn leaps_to(&self, next: &Deletion) -> bool {
+        self.per_revision.max(next.per_revision) >= LEAP * self.per_revision.min(next.per_revision)
+    }
+
+    /// Whether the target's command restores these keys.
+    pub fn is_selected_by(&self, target: &Target, roots: &Roots) -> bool {
+        let has_all = self.count == 1 || target.selection.has_all_below(&self.key);
+        has_all && target.spans(self.first.revision) && target.has(&self.key, self.object(roots))
+    }
+
+    /// Whether one of a run's keys may begin with this longer prefix. None of them is in a narrower family.
+    pub fn may_have_key_below(&self, prefix: &[u8]) -> bool {
+        prefix.starts_with(&self.key) && plain_family(prefix).len() <= self.family
     }
 }
 
@@ -133,6 +162,12 @@ pub(crate) struct Deletions {
     pub all: BTreeMap<i64, Deletion>,
     /// The deletions that were routine and are not in `all`, by resource or directory.
     pub routine: Tally,
+    /// The families of the routine deletions that were dropped from `all`, each with the revisions of those.
+    pub dropped_routine: BTreeMap<Vec<u8>, RangeInclusive<i64>>,
+    /// The other deletions that were dropped from `all`.
+    pub forgotten: Option<Forgotten>,
+    /// The forgotten deletions that the finder's target does not select.
+    pub forgotten_unselected: Option<Forgotten>,
     /// Deletions up to this time were forgotten, or their keys' return was not noticed, for want of memory.
     pub overflow_at: Option<Timestamp>,
     begun_at: Option<Timestamp>,
@@ -265,6 +300,7 @@ impl Deletions {
         if let Some(deletion) = self.all.get_mut(&point.revision) {
             deletion.key.truncate(common(&deletion.key, name).len());
             deletion.count += 1;
+            deletion.per_revision += 1;
             deletion.family = plain_family(&deletion.key).len();
             deletion.realm = deletion.realm.min(deletion.key.len());
             deletion.first_put = deletion.first_put.min(first_put);
@@ -275,8 +311,10 @@ impl Deletions {
         let deletion = Deletion {
             first: point,
             last: point,
+            last_begun: point,
             key: name.clone(),
             count: 1,
+            per_revision: 1,
             back: 0,
             is_recreated: false,
             balance: 0,
@@ -297,7 +335,7 @@ impl Deletions {
     pub fn end_revision(&mut self, point: Point) {
         let ended = self.ending.take().and_then(|begun| self.all.get(&begun));
         let Some(deletion) = ended.filter(|it| !it.is_derived) else { return };
-        let count = deletion.count;
+        let count = deletion.per_revision;
         let first_put = deletion.first_put;
         let family = self.family_mut(hashed(deletion.family()));
         if family.deletions == 0 {
@@ -332,7 +370,7 @@ impl Deletions {
         family.turns >= TURNS
             && mean_life <= watched / TURNS
             && 2 * family.of_new_keys >= family.deletions
-            && top.count < LEAP * family.fewest
+            && top.per_revision < LEAP * family.fewest
             && (top.first_put.is_some() || is_early)
     }
 
@@ -341,32 +379,7 @@ impl Deletions {
         let Some(family) = self.families.get(&hashed(deletion.family())) else { return false };
         deletion.is_lease_unknown
             && family.puts_without_lease == 0
-            && deletion.count <= family.puts_with_lease
-    }
-
-    /// Makes room if too many deletions are kept: routine ones go first, and then the older ones of single keys.
-    pub fn stay_bounded(&mut self) {
-        if self.all.len() < DELETIONS_MAX {
-            return;
-        }
-        let churn =
-            Vec::from_iter(self.all.values().filter(|it| self.is_churn(it)).map(|it| it.first.revision));
-        for deletion in churn.iter().filter_map(|revision| self.all.remove(revision)) {
-            self.routine.add(shown(deletion.family()), deletion.count);
-        }
-        if self.all.len() > DELETIONS_MAX / 2 {
-            // Whatever others follow from says where a large deletion began.
-            let parents = HashSet::<i64>::from_iter(self.all.values().filter_map(|it| it.parent));
-            let rank = |it: &Deletion| (parents.contains(&it.first.revision), it.count, it.first);
-            let mut ranks = Vec::from_iter(self.all.values().map(rank));
-            ranks.sort_unstable();
-            for (_, _, first) in &ranks[..ranks.len() - DELETIONS_MAX / 2] {
-                self.all.remove(&first.revision);
-                self.overflow_at = self.overflow_at.max(Some(first.at));
-            }
-        }
-        self.gone.retain(|_, begun| self.all.contains_key(begun));
-        self.recreated.retain(|_, begun| self.all.contains_key(begun));
+            && deletion.per_revision <= family.puts_with_lease
     }
 }
 

@@ -250,7 +250,10 @@ impl Finder {
         if edits.helm.is_some() {
             return false;
         }
-        if edits.first.at > last.first.at + PAUSE || edits.last().at + PAUSE < deletions.first.at {
+        if edits.last().at + PAUSE < deletions.first.at {
+            return false;
+        }
+        if deletions.last_begun().is_none_or(|it| edits.first.at > it.at + PAUSE) {
             return false;
         }
         let scopes: HashSet<&[u8]> = requested(deletions).map(|it| self.scope(&it.key)).collect();

@@ -8,6 +8,7 @@ use super::edits::Edits;
 use super::helm::Records;
 use super::values::{Baseline, Comparison, Effect, Property, Values};
 use crate::format::names::Point;
+use crate::undo::command::Target;
 use crate::undo::keys::selection::Selection;
 use crate::undo::restore_keys::receipts;
 
@@ -22,6 +23,8 @@ pub(crate) struct Finder {
     pub values: Values,
     /// It replaces `values` once the log has reached its revision.
     pub baseline: Option<Baseline>,
+    /// The parameters of `restore-keys`, if that is reading the log.
+    pub target: Option<Target>,
 }
 
 impl Finder {
@@ -42,6 +45,7 @@ impl Finder {
             helm: Records::default(),
             values: Values::unknown(compared),
             baseline,
+            target: None,
         }
     }
 
@@ -69,6 +73,6 @@ impl Finder {
             }
         }
         self.deletions.end_revision(point);
-        self.deletions.stay_bounded();
+        self.deletions.stay_bounded(&self.cascades.roots, self.target.as_ref());
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use super::bursts::Burst;
+use super::deletions::Deletion;
 use super::finder::Finder;
 use crate::undo::command::{TYPABLE_MAX, Target, Through, selecting, typable};
 use crate::undo::keys::kubernetes::{Object, Roots};
@@ -14,7 +15,7 @@ impl Finder {
         let is_of_namespace = burst.deletions.first().is_some_and(|it| self.is_namespace(it));
         let selection = self.narrowest(&own, is_of_namespace);
         let first = burst.first.revision;
-        let last_deletion = burst.deletions.last().map_or(first, |it| it.first.revision);
+        let last_deletion = burst.last_begun().map_or(first, |it| it.revision);
         let last = burst.edits.last().map_or(first, |it| it.last.revision).max(last_deletion);
         let edits = !burst.edits.is_empty();
         let is_open = burst.is_under_way() && is_of_namespace && selection.root().is_some() && !edits;
@@ -31,7 +32,7 @@ impl Finder {
         let shared = own.keys.iter().copied().reduce(|shared, key| common(shared, key)).unwrap_or_default();
         let mut choices = Vec::new();
         if own.ranges.is_empty() {
-            if own.keys.len() == 1 && !is_of_namespace {
+            if own.keys.len() == 1 && own.runs.is_empty() && !is_of_namespace {
                 choices.push(Selection::Key(shared.to_vec()));
             }
             let first = own.keys.first().and_then(|key| self.cascades.roots.object(key));
@@ -69,6 +70,14 @@ impl Finder {
             let narrower = namespace.into_iter().chain([other]).flat_map(|it| [it.family(), &it.key[..]]);
             others.push([application].into_iter().chain(narrower).collect());
         }
+        for (family, revisions) in &self.deletions.dropped_routine {
+            if *revisions.start() <= last
+                && *revisions.end() > target.revision
+                && target.selection.has(family)
+            {
+                others.push(vec![first_part(family), family]);
+            }
+        }
         let mut prefixes = BTreeSet::new();
         let mut bytes = 0;
         for choices in others {
@@ -88,12 +97,14 @@ impl Finder {
 struct Own<'a> {
     /// The first revisions of its deletions.
     deletions: HashSet<i64>,
-    /// Its keys and `ranges`.
+    /// Its keys, and the prefixes of `ranges` and `runs`.
     keys: BTreeSet<&'a [u8]>,
     /// The keys of the namespaces that those are in.
     namespaces: BTreeSet<Vec<u8>>,
     /// The prefixes of the keys that it has changed several at a time.
     ranges: Vec<&'a [u8]>,
+    /// Its merged deletions of single keys.
+    runs: Vec<&'a Deletion>,
 }
 
 impl<'a> Own<'a> {
@@ -101,7 +112,10 @@ impl<'a> Own<'a> {
         let mut own = Own::default();
         for deletion in &burst.deletions {
             own.deletions.insert(deletion.first.revision);
-            own.add(&deletion.key, deletion.count, roots);
+            own.add(&deletion.key, deletion.per_revision, roots);
+            if deletion.per_revision == 1 && deletion.count > 1 {
+                own.runs.push(deletion);
+            }
         }
         for edit in &burst.edits {
             own.add(&edit.key, edit.count, roots);
@@ -122,5 +136,6 @@ impl<'a> Own<'a> {
         self.keys.range(prefix..).next().is_some_and(|key| key.starts_with(prefix))
             || self.namespaces.range(prefix.to_vec()..).next().is_some_and(|key| key.starts_with(prefix))
             || self.ranges.iter().any(|range| prefix.starts_with(range))
+            || self.runs.iter().any(|run| run.may_have_key_below(prefix))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use super::field_diffs::FieldDiffs;
 use super::report::period;
-use crate::undo::command::{Target, Wording};
+use crate::undo::command::{Target, Through, Wording};
 use crate::undo::detect::bursts::{self, Burst};
 use crate::undo::detect::cascade::ChangeKind;
 use crate::undo::detect::edits::Edit;
@@ -76,6 +76,8 @@ impl<'a> Entry<'a> {
             lines.extend(self.upgrade_advice(from, wording));
         } else {
             lines.extend(self.bystanders());
+            lines.extend(self.other_deletions());
+            lines.extend(self.forgotten_deletions(wording));
             if self.finder.has_replacements(burst) {
                 let heading = "  Some keys were recreated with different values. To replace those too:";
                 let command = wording.way_back(&self.target, true);
@@ -146,6 +148,42 @@ impl<'a> Entry<'a> {
         let mut others = Vec::from_iter(self.finder.edits.within(revision + 1..=through.last()));
         others.retain(|it| !own.contains(&it.key[..]) && self.target.has(&it.key, roots.object(&it.key)));
         names(&others).under("  WARNING: this command also selects these unrelated edits:")
+    }
+
+    /// The deliberate deletions of others that a command for plain keys selects, since `except` cannot name them all.
+    fn other_deletions(&self) -> Vec<String> {
+        let Some(last) = self.burst.last_begun() else { return Vec::new() };
+        if self.burst.deletions.iter().any(|it| it.has_objects) {
+            return Vec::new();
+        }
+        let own: HashSet<i64> = self.burst.deletions.iter().map(|it| it.first.revision).collect();
+        let deletions = &self.finder.deletions;
+        let during = deletions.all.range(self.burst.first.revision..=last.revision);
+        let mut others = Vec::from_iter(during.map(|(_, deletion)| deletion));
+        others.retain(|it| !own.contains(&it.first.revision));
+        others.retain(|it| it.is_selected_by(&self.target, &self.finder.cascades.roots));
+        others.retain(|it| !deletions.is_churn(it) && !deletions.may_have_expired(it));
+        bursts::names(others).under("  WARNING: this command also selects these unrelated deletions:")
+    }
+
+    /// Says what the command may leave out, and gives one that leaves out nothing.
+    fn forgotten_deletions(&self, wording: &dyn Wording) -> Vec<String> {
+        let Some(forgotten) = self.finder.deletions.forgotten else { return Vec::new() };
+        if !forgotten.touches(self.burst) {
+            return Vec::new();
+        }
+        let target = Target {
+            selection: self.finder.selection.clone(),
+            revision: forgotten.first.min(self.burst.first).revision - 1,
+            through: Some(Through::Revision(forgotten.last.max(self.burst.last()).revision)),
+            edits: false,
+            except: Vec::new(),
+        };
+        let mut lines = vec![format!(
+            "  WARNING: this may be only a part of the deletion, since {forgotten} were too many to track. To restore those too, and every other key that was deleted meanwhile:"
+        )];
+        lines.extend(wording.way_back(&target, false).map(|it| format!("  {it}")));
+        lines
     }
 
     fn heading(&self, edited: u64) -> String {

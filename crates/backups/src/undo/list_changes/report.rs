@@ -199,6 +199,7 @@ impl Changes {
         let ranking = Ranking::new(&self.finder);
         let mut listing = self.list_deletions(&ranking, diffs, wording);
         if listing.revision_before.is_none()
+            && self.finder.deletions.forgotten.is_none()
             && (self.finder.selection == Selection::All || !self.writes.is_empty())
         {
             let further = if listing.lines.is_empty() { "" } else { "further " };
@@ -284,8 +285,11 @@ impl Changes {
         listing
     }
 
-    /// Makes the entry's command the next one.
+    /// Makes the entry's command the next one, unless it would undo only the end of the mistake.
     fn offer(&self, entry: &Entry<'_>, listing: &mut Listing, wording: &dyn Wording) {
+        if self.finder.deletions.forgotten.is_some_and(|it| it.leads_into(entry.burst)) {
+            return;
+        }
         if entry.burst.first.at < *self.query.period.start() + Duration::from_secs(1) {
             let since = wording.parameter("since");
             listing
@@ -342,7 +346,10 @@ impl Changes {
         if edits.creations.newest_first().into_iter().any(is_later) {
             return None;
         }
-        let is_alone = open.next().is_none() && edits.overflow_at.is_none() && self.finder.values.is_complete;
+        let knows_all = edits.overflow_at.is_none()
+            && self.finder.deletions.forgotten.is_none()
+            && self.finder.values.is_complete;
+        let is_alone = open.next().is_none() && knows_all;
         let is_one_command = burst.helm.is_some() || burst.last().at <= burst.first.at + COMMAND_MAX;
         (is_alone && is_one_command && !only.is_settled && burst.first.revision > self.last_put_back)
             .then_some(only)

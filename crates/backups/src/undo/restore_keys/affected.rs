@@ -16,7 +16,7 @@ use crate::format::names::Point;
 use crate::undo::command::{Target, Through};
 use crate::undo::detect::bursts::{self, Burst};
 use crate::undo::detect::cascade::{ChangeKind, Event};
-use crate::undo::detect::deletions::Deletion;
+use crate::undo::detect::deletions::{Deletion, Forgotten};
 use crate::undo::detect::finder::Finder;
 use crate::undo::detect::helm::Record;
 use crate::undo::detect::values::{self, Baseline, Comparison};
@@ -85,7 +85,9 @@ pub(super) struct Affected {
     puts: HashMap<u64, Put>,
     puts_bytes: usize,
     /// Those of `keys` that were put after the target's revision, and before they were taken.
-    pub rewritten: BTreeSet<Vec<u8>>,
+    rewritten: HashSet<u64>,
+    /// The names of the first of those.
+    pub rewritten_names: BTreeSet<Vec<u8>>,
     /// The keys that these revisions have deleted as a matter of routine, or that are excepted.
     pub routine: Names,
     /// The claims among them, each of which is named once.
@@ -94,6 +96,8 @@ pub(super) struct Affected {
     pub suspected: Names,
     /// The other keys of the same deletion, and of those just before and after it.
     pub missed: Names,
+    /// Further deletions that the target does not select, and that were too many to name.
+    pub missed_unnamed: Option<Forgotten>,
     /// The parameters for all of the deletion, if the target has only a part.
     pub whole: Option<Target>,
     /// The first revision that is only moments older than the target's.
@@ -104,6 +108,15 @@ impl Affected {
     /// Whether the key was deleted or marked.
     pub fn is_deleted(&self, key: &[u8]) -> bool {
         self.keys.contains(&hashed(key))
+    }
+
+    /// Whether the key was put after the target's revision, and before it was taken.
+    pub fn is_rewritten(&self, key: &[u8]) -> bool {
+        self.rewritten.contains(&hashed(key))
+    }
+
+    pub fn count_rewritten(&self) -> u64 {
+        self.rewritten.len() as u64
     }
 
     /// Gives a key of the target's revision the later put that it is to keep. Returns whether there is one.
@@ -181,15 +194,20 @@ impl Affected {
             self.forget_put(key);
         }
         let is_rewritten = may_be_edit || (is_new && self.written.contains(&key));
-        if is_rewritten && self.rewritten.len() < REWRITTEN_MAX {
-            self.rewritten.insert(name.clone());
+        if !is_rewritten || self.rewritten.len() >= KEYS_MAX {
+            return;
+        }
+        self.rewritten.insert(key);
+        if self.rewritten_names.len() < REWRITTEN_MAX {
+            self.rewritten_names.insert(name.clone());
         }
     }
 }
 
 impl<'a> Inspection<'a> {
     pub fn new(target: &'a Target, baseline: Baseline) -> Inspection<'a> {
-        let finder = Finder::new(Selection::All, target.selection.clone(), Some(baseline));
+        let mut finder = Finder::new(Selection::All, target.selection.clone(), Some(baseline));
+        finder.target = Some(target.clone());
         Inspection {
             target,
             finder,
@@ -275,11 +293,7 @@ impl<'a> Inspection<'a> {
     }
 
     fn covers(&self, deletion: &Deletion) -> bool {
-        let is_selected = match deletion.count {
-            1 => self.target.has(&deletion.key, self.finder.object(deletion)),
-            _ => self.target.selection.has_all_below(&deletion.key),
-        };
-        is_selected && self.target.spans(deletion.first.revision)
+        deletion.is_selected_by(self.target, &self.finder.cascades.roots)
     }
 
     /// The deletions at about the time of these, except the routine of other families.
@@ -326,9 +340,13 @@ impl<'a> Inspection<'a> {
         let mut missed = Vec::new();
         let mut whole = None;
         for burst in &bursts {
-            if burst.deletions.iter().any(|it| self.covers(it)) && burst.deletions.iter().any(is_left) {
-                missed.extend(burst.deletions.iter().copied().filter(is_left));
-                whole = whole.or_else(|| Some(self.whole_target(burst)));
+            if !burst.deletions.iter().any(|it| self.covers(it)) || !burst.deletions.iter().any(is_left) {
+                continue;
+            }
+            missed.extend(burst.deletions.iter().copied().filter(is_left));
+            let may_be_part = self.finder.deletions.forgotten.is_some_and(|it| it.touches(burst));
+            if whole.is_none() && !may_be_part {
+                whole = Some(self.whole_target(burst));
             }
         }
         let mut suspected = Vec::new();
@@ -343,6 +361,9 @@ impl<'a> Inspection<'a> {
         let missed = bursts::names(missed);
         let suspected = bursts::names(suspected);
         self.affected.missed = missed;
+        if self.target.through.is_some() {
+            self.affected.missed_unnamed = self.finder.deletions.forgotten_unselected;
+        }
         self.affected.suspected = suspected;
         self.affected.whole = whole.filter(|whole| whole != self.target);
     }

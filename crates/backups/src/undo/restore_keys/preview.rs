@@ -65,8 +65,10 @@ pub(super) struct Preview {
     unchecked: Names,
     /// The objects whose encrypted values may have a mark.
     doubtful: Names,
-    /// The keys that were written after the chosen revision, and before they were taken.
-    outdated: BTreeSet<Vec<u8>>,
+    /// How many keys were written after the chosen revision, and before they were taken.
+    outdated: u64,
+    /// Those of them whose names are known.
+    outdated_names: BTreeSet<Vec<u8>>,
     /// Those of them that are put without that write.
     set_back: Names,
     /// The keys that lose more than one edit.
@@ -89,8 +91,9 @@ impl Preview {
             }
             _ => names.add(&then.key),
         }
-        if affected.rewritten.contains(&then.key) {
-            self.outdated.insert(then.key.clone());
+        if affected.is_rewritten(&then.key) {
+            self.outdated += 1;
+            self.outdated_names.extend(affected.rewritten_names.get(&then.key).cloned());
             if outcome.is_put() && !affected.is_revised(&then.key) {
                 self.set_back.add(&then.key);
             }
@@ -234,9 +237,10 @@ impl Preview {
             });
         }
         let mut younger = Names::default();
-        for key in affected.rewritten.difference(&self.outdated) {
+        for key in affected.rewritten_names.difference(&self.outdated_names) {
             younger.add(key);
         }
+        younger.total = affected.count_rewritten().saturating_sub(self.outdated).max(younger.total);
         let none = Names::default();
         let orphans = if self.has_new_owners || !self.has_owners { &self.owned } else { &none };
         let lists = [
@@ -279,6 +283,11 @@ impl Preview {
             (&affected.edited.created, "These keys were created in the same revisions, and will remain:"),
         ];
         lines.extend(lists.into_iter().flat_map(|(names, heading)| names.under(heading)));
+        if let Some(missed) = affected.missed_unnamed {
+            lines.push(format!(
+                "WARNING: this command will not restore {missed}, which are too many to name."
+            ));
+        }
         for (hazard, names) in &self.hazards {
             lines.extend(names.under(&format!("WARNING: {hazard}:")));
         }

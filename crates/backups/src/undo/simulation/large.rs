@@ -81,3 +81,85 @@ fn fewer_than_a_hundred_first_parts_without_a_pause_stay_apart() {
     delete_one_by_one(&mut etcd, &keys[99..]);
     assert_says(&list(&mut etcd), "179 smaller bursts are not shown");
 }
+
+#[test]
+fn a_sweep_names_the_other_deletions_that_its_command_cannot_except() {
+    let tenants = tenants(100);
+    let application = numbered(10, |it| format!("/with,comma/{it}"));
+    let mut etcd = with_keys(&[&tenants, &application]);
+    for keys in [&tenants[..50], &application, &tenants[50..]] {
+        delete_one_by_one(&mut etcd, keys);
+    }
+    assert_says(&list(&mut etcd), "also selects these unrelated deletions:\n    /with,comma/{0, 1,");
+}
+
+/// Each history has more deletions than are kept by name.
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_long_deletion_in_two_families_gets_one_command_that_excepts_the_queue() {
+        let keys = numbered(62_000, |it| format!("/app/{}/{it:06}", ["users", "orders"][it % 2]));
+        let mut etcd = with_keys(&[&keys]);
+        let job = |number: usize| format!("/app/queue/{number}");
+        // The queue is idle from the start of the deletion on, so only dropped deletions show that it has to be excepted.
+        for number in 0..20 {
+            etcd.now_ms += 1000;
+            etcd.commit(vec![etcd::put(&job(number), Vec::new(), 0)]);
+            if number == 19 {
+                delete_one_by_one(&mut etcd, &keys[..1]);
+            }
+            delete_one_by_one(&mut etcd, &[job(number)]);
+        }
+        delete_one_by_one(&mut etcd, &keys[1..]);
+        let found = list(&mut etcd);
+        assert_says(&found, "62000 deleted");
+        let done = confirm(&mut etcd, &found["next"]);
+        assert_eq!(done["changed"], "62000 keys were restored");
+        assert!(!done["output"].contains("WARNING"), "{}", done["output"]);
+        assert!(!list(&mut etcd).contains_key("next"));
+    }
+
+    #[test]
+    fn a_command_for_a_part_of_a_long_deletion_counts_the_rest_and_offers_the_whole() {
+        let keys = numbered(62_000, |it| format!("/registry/configmaps/shop/cm-{it:06}"));
+        let mut etcd = with_keys(&[&keys]);
+        delete_one_by_one(&mut etcd, &keys);
+        let preview = actions::run(&mut etcd, "juju run etcd/0 restore-keys revision=1 through=11");
+        assert_says(&preview, "will not restore them:\n    /registry/configmaps/shop/{cm-060000");
+        assert_says(&preview, "/registry/configmaps/shop/cm-0… (59990)");
+        assert_eq!(
+            preview["whole-deletion"],
+            "juju run etcd/0 restore-keys namespace=shop revision=1 through=62001 --wait=30m"
+        );
+    }
+
+    #[test]
+    fn a_deletion_in_too_many_families_is_not_called_whole() {
+        let keys = tenants(61_000);
+        let mut etcd = with_keys(&[&keys]);
+        delete_one_by_one(&mut etcd, &keys);
+        let found = list(&mut etcd);
+        assert_eq!(Vec::from_iter(found.keys()), ["output"]);
+        assert_says(
+            &found,
+            "only a part of the deletion, since 10000 more deletions in revisions 2 to 10001",
+        );
+        assert_says(&found, "meanwhile:\n  juju run etcd/0 restore-keys revision=1 through=61001 --wait");
+        assert!(!found["output"].contains("The log shows no"));
+        let part = actions::run(&mut etcd, "juju run etcd/0 restore-keys revision=20001 through=61001");
+        assert_says(&part, "will not restore 10000 more deletions in revisions 2 to 10001");
+        assert!(!part.contains_key("whole-deletion"));
+    }
+
+    #[test]
+    fn every_key_that_loses_a_late_write_is_counted() {
+        let keys = numbered(21_000, |it| format!("/app/{it:06}"));
+        let mut etcd = with_keys(&[&keys]);
+        etcd.commit(keys.iter().map(|key| etcd::put(key, vec![0; 924], 0)).collect());
+        etcd.commit(keys.iter().map(|key| etcd::delete(key)).collect());
+        let preview = actions::run(&mut etcd, "juju run etcd/0 restore-keys revision=1 through=3");
+        // 16,384 values fit into the limit, and 8 of the other keys are named.
+        assert_says(&preview, "016391, 4608 more}");
+    }
+}
