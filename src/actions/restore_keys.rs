@@ -180,6 +180,10 @@ impl Backend for Unit<'_> {
     /// The directory that has their database.
     type Keys = ScratchDir;
 
+    fn limits(&self) -> BatchLimits {
+        self.limits
+    }
+
     async fn rebuild_own(&self, revision: i64) -> Result<ScratchDir> {
         let directory = ScratchDir::open(self.scratch_dir.join(revision.to_string()))?;
         let own = self.stored_state.of_this_cluster(revision);

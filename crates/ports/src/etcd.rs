@@ -46,7 +46,7 @@ mod version;
 mod wal;
 
 pub use alone::{Purpose, loopback, replaced_by_start_alone, start_alone, start_private};
-pub use batch::{BatchLimits, Receipt, Stored, Swap};
+pub use batch::{BatchLimits, Batcher, Receipt, Stored, Swap};
 pub use capabilities::{OLDEST_MANAGED, WITHOUT_V2};
 pub use channel::{Channel, ChannelError, Risk, Track};
 pub use cipher_suites::{CipherSuiteError, check_cipher_suites};

@@ -13,3 +13,4 @@ mod outcome;
 mod preview;
 pub(super) mod receipts;
 mod revert;
+mod writer;

@@ -39,6 +39,43 @@ impl BatchLimits {
     }
 }
 
+/// Gathers items into batches that are as large as the limits allow.
+#[derive(Debug)]
+pub struct Batcher<T> {
+    limits: BatchLimits,
+    items: Vec<T>,
+    bytes: usize,
+}
+
+impl<T> Batcher<T> {
+    /// An empty one.
+    pub fn new(limits: BatchLimits) -> Batcher<T> {
+        Batcher { limits, items: Vec::new(), bytes: 0 }
+    }
+
+    /// Adds an item that takes this many bytes of a request. If it does not fit, returns the batch before it.
+    #[must_use]
+    pub fn add(&mut self, bytes: usize, item: T) -> Option<Vec<T>> {
+        let is_full = self.items.len() >= self.limits.keys || self.bytes + bytes > self.limits.bytes;
+        let batch = if is_full { self.take() } else { None };
+        self.bytes += bytes;
+        self.items.push(item);
+        batch
+    }
+
+    /// The items that are in no batch yet, if there are any.
+    #[must_use]
+    pub fn take(&mut self) -> Option<Vec<T>> {
+        self.bytes = 0;
+        if self.items.is_empty() { None } else { Some(std::mem::take(&mut self.items)) }
+    }
+}
+
+/// A request names each key twice.
+fn request_bytes(key: &[u8], value: &[u8]) -> usize {
+    2 * key.len() + value.len()
+}
+
 /// A key as etcd stores it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
@@ -54,6 +91,13 @@ pub struct Stored {
     pub revision: i64,
 }
 
+impl Stored {
+    /// How many bytes of a request it takes to put the key.
+    pub fn request_bytes(&self) -> usize {
+        request_bytes(&self.key, &self.value)
+    }
+}
+
 /// A change of one key.
 #[derive(Debug)]
 pub struct Swap {
@@ -63,6 +107,13 @@ pub struct Swap {
     pub seen: i64,
     /// Its new value; `None` deletes it.
     pub value: Option<Vec<u8>>,
+}
+
+impl Swap {
+    /// How many bytes of a request it takes.
+    pub fn request_bytes(&self) -> usize {
+        request_bytes(&self.key, self.value.as_deref().unwrap_or_default())
+    }
 }
 
 /// An empty key that is written together with a batch. Its revision is that of the batch, also if the answer is lost.

@@ -119,15 +119,14 @@ impl Affected {
         self.rewritten.len() as u64
     }
 
-    /// Gives a key of the target's revision the later put that it is to keep. Returns whether there is one.
-    pub fn revise(&self, then: &mut Stored) -> bool {
-        if !self.is_revised(&then.key) {
-            return false;
+    /// A key of the target's revision with the later put that it is to keep, if there is one.
+    pub fn revised(&self, then: Stored) -> Stored {
+        match self.puts.get(&hashed(&then.key)) {
+            Some(put) if self.is_revised(&then.key) => {
+                Stored { value: put.value.clone(), revision: put.revision, ..then }
+            }
+            _ => then,
         }
-        let Some(put) = self.puts.get(&hashed(&then.key)) else { return false };
-        then.value.clone_from(&put.value);
-        then.revision = put.revision;
-        true
     }
 
     /// Whether the key comes back with a later value than that of the target's revision.

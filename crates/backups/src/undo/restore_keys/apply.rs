@@ -6,7 +6,7 @@
 use std::cell::OnceCell;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
-use etcd_charm_ports::etcd::{self, Receipt, Stored, Swap};
+use etcd_charm_ports::etcd::{Batcher, Stored, Swap};
 use etcd_charm_ports::plural::counted;
 
 use super::affected::{Affected, Inspection};
@@ -14,10 +14,11 @@ use super::backend::Backend;
 use super::outcome::{KeyOutcome, OverwritePolicy};
 use super::preview::Preview;
 use super::receipts::{self, Receipts};
+use super::writer::{ReceiptSeries, Writer};
 use crate::undo::Results;
 use crate::undo::command::{Commands, Target, Through};
 use crate::undo::detect::values::Baseline;
-use crate::undo::keys::selection::{Selection, shown};
+use crate::undo::keys::selection::Selection;
 
 const UNCHANGED: &str = "nothing was changed";
 pub(super) const UNKNOWN_FORMAT: &str =
@@ -44,7 +45,7 @@ pub(super) struct Run<'a, B: Backend> {
     pub keys: &'a B::Keys,
     pub request: &'a Request,
     /// The first key whose value etcd has refused as too large.
-    too_large: OnceCell<String>,
+    pub too_large: OnceCell<String>,
 }
 
 /// A key as it was at an earlier revision, and as the cluster has it, if it does.
@@ -72,24 +73,31 @@ pub async fn run<B: Backend>(
 }
 
 impl<B: Backend> Run<'_, B> {
-    /// Gives `take` the keys of the target's revision that `is_meant` accepts, batch by batch.
+    /// Gives `take` the keys of the target's revision that `choose` returns, in full batches.
     pub async fn each_pair(
         &self,
         phase: &'static str,
-        is_meant: impl Fn(&[u8]) -> bool,
+        choose: impl Fn(Stored) -> Option<Stored>,
         mut take: impl AsyncFnMut(Vec<Pair>) -> Result<()>,
     ) -> Result<()> {
-        let compare = async |mut batch: Vec<Stored>| {
-            batch.retain(|then| is_meant(&then.key));
-            if batch.is_empty() {
-                return Ok(());
+        let mut batcher = Batcher::new(self.backend.limits());
+        let gather = async |stored: Vec<Stored>| {
+            for then in stored.into_iter().filter_map(&choose) {
+                if let Some(batch) = batcher.add(then.request_bytes(), then) {
+                    take(self.pair_up(batch).await?).await?;
+                }
             }
-            let keys: Vec<&[u8]> = batch.iter().map(|then| &then.key[..]).collect();
-            let found = self.backend.look_up(&keys).await?;
-            let pairs = batch.into_iter().zip(found).map(|(then, now)| Pair { then, now });
-            take(pairs.collect()).await
+            Ok(())
         };
-        self.backend.each_batch(self.keys, phase, compare).await
+        self.backend.each_batch(self.keys, phase, gather).await?;
+        let Some(rest) = batcher.take() else { return Ok(()) };
+        take(self.pair_up(rest).await?).await
+    }
+
+    async fn pair_up(&self, batch: Vec<Stored>) -> Result<Vec<Pair>> {
+        let keys: Vec<&[u8]> = batch.iter().map(|then| &then.key[..]).collect();
+        let found = self.backend.look_up(&keys).await?;
+        Ok(batch.into_iter().zip(found).map(|(then, now)| Pair { then, now }).collect())
     }
 
     /// Sets a result to the command that repeats this one, with more parameters.
@@ -135,27 +143,19 @@ impl<B: Backend> Run<'_, B> {
         &self,
         phase: &'static str,
         affected: &Affected,
-        mut take: impl AsyncFnMut(Vec<Pair>) -> Result<()>,
+        take: impl AsyncFnMut(Vec<Pair>) -> Result<()>,
     ) -> Result<()> {
         let target = &self.request.target;
-        let is_meant = |key: &[u8]| {
+        let choose = |then: Stored| {
+            let key = &then.key;
             let is_affected =
                 target.through.is_none() || affected.is_deleted(key) || affected.edited.last(key).is_some();
-            is_affected && target.has(key, affected.roots.object(key))
-        };
-        let revise = async |pairs: Vec<Pair>| {
-            let mut unrevised = Vec::new();
-            for mut pair in pairs {
-                // A later value may be too large for the batch, so it goes alone.
-                if affected.revise(&mut pair.then) {
-                    take(vec![pair]).await?;
-                } else {
-                    unrevised.push(pair);
-                }
+            if !is_affected || !target.has(key, affected.roots.object(key)) {
+                return None;
             }
-            take(unrevised).await
+            Some(affected.revised(then))
         };
-        self.each_pair(phase, is_meant, revise).await
+        self.each_pair(phase, choose, take).await
     }
 
     fn outcome(&self, Pair { then, now }: &Pair, affected: &Affected) -> KeyOutcome {
@@ -298,35 +298,22 @@ impl<B: Backend> Run<'_, B> {
     /// Puts the keys, and counts them in `put`.
     async fn write(&self, affected: &Affected, receipts: &Receipts, put: &mut u64) -> Result<()> {
         let lease = self.backend.grant(receipts::DAYS * 86_400).await?;
-        let mut batches = 0;
+        let mut writer = Writer::new(self, Some(ReceiptSeries { receipts, lease }));
         let write = async |mut pairs: Vec<Pair>| {
             pairs.retain(|pair| self.outcome(pair, affected).is_put());
-            let swaps = pairs.into_iter().map(|Pair { then, now }| Swap {
-                key: then.key,
-                seen: now.map_or(0, |now| now.revision),
-                value: Some(then.value),
-            });
-            batches += 1;
-            let receipt = Receipt { key: receipts.key(self.request.begun, lease, batches), lease };
-            *put += self.swap(swaps.collect(), Some(receipt)).await?;
+            for Pair { then, now } in pairs {
+                let seen = now.map_or(0, |now| now.revision);
+                writer.add(Swap { key: then.key, seen, value: Some(then.value) }).await?;
+            }
             Ok(())
         };
-        let written = self.each_meant("restoring the keys", affected, write).await;
+        let mut written = self.each_meant("restoring the keys", affected, write).await;
+        if written.is_ok() {
+            written = writer.flush().await;
+        }
+        *put = writer.made;
         written.context("not all keys were restored; run the same command again")?;
         self.check_none_too_large()
-    }
-
-    /// Makes the swaps, and returns how many were made. A value that only just fitted into a plain put must not hold
-    /// up the keys after it, so its key is noted and left out.
-    pub async fn swap(&self, swaps: Vec<Swap>, receipt: Option<Receipt>) -> Result<u64> {
-        let only = (swaps.len() == 1).then(|| shown(&swaps[0].key));
-        match (self.backend.swap(swaps, receipt).await, only) {
-            (Err(error), Some(key)) if matches!(error.downcast_ref(), Some(etcd::Error::RequestTooLarge)) => {
-                self.too_large.get_or_init(|| key);
-                Ok(0)
-            }
-            (made, _) => made,
-        }
     }
 
     pub fn check_none_too_large(&self) -> Result<()> {

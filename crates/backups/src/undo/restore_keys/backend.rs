@@ -1,7 +1,7 @@
 //! What `restore-keys` needs from the backup store and the running cluster. Pure.
 
 use anyhow::Result;
-use etcd_charm_ports::etcd::{Receipt, Revision, Stored, Swap};
+use etcd_charm_ports::etcd::{BatchLimits, Receipt, Revision, Stored, Swap};
 
 /// An upper bound for the bytes of one request to etcd.
 const REQUEST_MAX: u64 = 4 << 20;
@@ -11,6 +11,9 @@ const REQUEST_MAX: u64 = 4 << 20;
 pub trait Backend {
     /// The selected keys as they were at one revision.
     type Keys;
+
+    /// How much one request to the cluster may carry.
+    fn limits(&self) -> BatchLimits;
 
     /// Rebuilds the selected keys as this cluster had them at a revision.
     async fn rebuild_own(&self, revision: i64) -> Result<Self::Keys>;

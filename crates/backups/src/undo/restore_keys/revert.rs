@@ -13,6 +13,7 @@ use super::apply::{Pair, Run, UNKNOWN_FORMAT, add_warning, changed};
 use super::backend::{Backend, growth};
 use super::definitions::{StoredVersions, stored_versions};
 use super::receipts::{self, AppliedChange, Receipts};
+use super::writer::Writer;
 use crate::undo::command::Target;
 use crate::undo::detect::values::KEYS_MAX;
 use crate::undo::keys::counts::Names;
@@ -244,39 +245,41 @@ impl<B: Backend> Run<'_, B> {
             }
             Ok(())
         };
-        self.each_pair("comparing the keys", |_| true, note).await?;
+        self.each_pair("comparing the keys", Some, note).await?;
         Ok(traces)
     }
 
     /// Returns how many keys were deleted.
     async fn delete_created(&self, receipts: &Receipts, roots: &Roots) -> Result<u64> {
-        let mut deleted = 0;
+        let mut writer = Writer::new(self, None);
         let delete = async |pairs: Vec<Pair>| {
-            let present = pairs.into_iter().filter_map(|pair| pair.now);
-            let created = present.filter(|now| receipts.applied_change(now) == Some(AppliedChange::Created));
-            let swaps = created.map(|now| Swap { key: now.key, seen: now.revision, value: None });
-            deleted += self.swap(swaps.collect(), None).await?;
+            for now in pairs.into_iter().filter_map(|pair| pair.now) {
+                if receipts.applied_change(&now) == Some(AppliedChange::Created) {
+                    writer.add(Swap { key: now.key, seen: now.revision, value: None }).await?;
+                }
+            }
             Ok(())
         };
-        self.each_pair("deleting the keys", |key| !is_protected(key, roots), delete).await?;
-        Ok(deleted)
+        let unprotected = |then: Stored| if is_protected(&then.key, roots) { None } else { Some(then) };
+        self.each_pair("deleting the keys", unprotected, delete).await?;
+        writer.flush().await?;
+        Ok(writer.made)
     }
 
     /// Returns how many keys got their earlier values. A key is written only if it is still as it was seen.
     async fn give_back(&self, Earlier { values, keys }: &Earlier<B::Keys>) -> Result<u64> {
-        let mut given = 0;
+        let mut writer = Writer::new(self, None);
         let write = async |batch: Vec<Stored>| {
-            let mut swaps = Vec::new();
             for then in batch {
                 if let Some(&seen) = keys.get(&then.key) {
-                    swaps.push(Swap { seen, key: then.key, value: Some(then.value) });
+                    writer.add(Swap { seen, key: then.key, value: Some(then.value) }).await?;
                 }
             }
-            given += self.swap(swaps, None).await?;
             Ok(())
         };
         self.backend.each_batch(values, "reverting the keys to their earlier values", write).await?;
-        Ok(given)
+        writer.flush().await?;
+        Ok(writer.made)
     }
 }
 

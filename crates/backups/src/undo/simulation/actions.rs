@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
-use etcd_charm_ports::etcd::{Change, Error, Receipt, Revision, Stored, Swap};
+use etcd_charm_ports::etcd::{BatchLimits, Change, Error, Receipt, Revision, Stored, Swap};
 use futures_util::FutureExt as _;
 
 use super::etcd::{self, Etcd, text};
@@ -20,8 +20,8 @@ use crate::undo::restore_keys::apply::{self, Request};
 use crate::undo::restore_keys::backend::{Backend, Sizes};
 
 /// So few that most mistakes need several batches.
-const BATCH_KEYS: usize = 7;
-/// The simulated etcd rejects a transaction with a longer value.
+pub const BATCH_KEYS: usize = 7;
+/// The simulated etcd rejects a transaction whose values have more bytes.
 pub const VALUE_BYTES_MAX: usize = 100_000;
 
 /// The parameters as Juju reads them from a shell's words.
@@ -100,6 +100,10 @@ impl Unit<'_> {
 impl Backend for Unit<'_> {
     type Keys = Vec<Stored>;
 
+    fn limits(&self) -> BatchLimits {
+        BatchLimits { keys: BATCH_KEYS, bytes: VALUE_BYTES_MAX }
+    }
+
     async fn rebuild_own(&self, revision: i64) -> Result<Vec<Stored>> {
         Ok(self.rebuild(revision))
     }
@@ -110,9 +114,7 @@ impl Backend for Unit<'_> {
         _: &'static str,
         mut take: impl AsyncFnMut(Vec<Stored>) -> Result<()>,
     ) -> Result<()> {
-        // As in a real database, an oversized value gets a batch of its own.
-        let runs = keys.chunk_by(|one, next| one.value.len().max(next.value.len()) <= VALUE_BYTES_MAX);
-        for batch in runs.flat_map(|run| run.chunks(BATCH_KEYS)) {
+        for batch in keys.chunks(BATCH_KEYS) {
             take(batch.to_vec()).await?;
         }
         Ok(())
@@ -129,10 +131,8 @@ impl Backend for Unit<'_> {
     }
 
     async fn swap(&self, mut swaps: Vec<Swap>, receipt: Option<Receipt>) -> Result<u64> {
-        if swaps.is_empty() {
-            return Ok(0);
-        }
-        if swaps.iter().filter_map(|swap| swap.value.as_ref()).any(|value| value.len() > VALUE_BYTES_MAX) {
+        assert!((1..=BATCH_KEYS).contains(&swaps.len()), "a transaction has {} keys", swaps.len());
+        if swaps.iter().flat_map(|swap| &swap.value).map(Vec::len).sum::<usize>() > VALUE_BYTES_MAX {
             return Err(anyhow::Error::new(Error::RequestTooLarge).context("the transaction failed"));
         }
         let mut etcd = self.etcd.borrow_mut();

@@ -93,6 +93,23 @@ fn a_sweep_names_the_other_deletions_that_its_command_cannot_except() {
     assert_says(&list(&mut etcd), "also selects these unrelated deletions:\n    /with,comma/{0, 1,");
 }
 
+#[test]
+fn scattered_and_revised_keys_are_restored_and_rolled_back_in_full_batches() {
+    let keys = numbered(100 * actions::BATCH_KEYS, |it| format!("/app/{it:04}"));
+    for through in ["", "through=3"] {
+        let mut etcd = with_keys(&[&keys]);
+        let scattered = || keys.iter().step_by(10);
+        etcd.commit(scattered().map(|key| etcd::put(key, "later".into(), 0)).collect());
+        etcd.commit(scattered().map(|key| etcd::delete(key)).collect());
+        let done =
+            confirm(&mut etcd, &format!("juju run etcd/0 restore-keys prefix=/app/ revision=1 {through}"));
+        assert_eq!(count_existing(&etcd, &keys), keys.len());
+        assert_eq!(etcd.revision(), 3 + 10);
+        confirm(&mut etcd, &done["undo"]);
+        assert_eq!(etcd.revision(), 13 + 10 + 1, "the last revision deletes the receipts");
+    }
+}
+
 /// Each history has more deletions than are kept by name.
 mod slow {
     use super::*;

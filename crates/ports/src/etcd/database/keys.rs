@@ -9,7 +9,7 @@ use std::path::Path;
 use super::pages::{Item, Pages, damaged};
 use super::revisions::{RECORDS, Revision, compacted};
 use crate::digest::sha256;
-use crate::etcd::batch::{BatchLimits, Stored};
+use crate::etcd::batch::{BatchLimits, Batcher, Stored};
 use crate::etcd::records::{KeyValue, decode};
 
 /// etcd has about a dozen.
@@ -70,25 +70,18 @@ pub fn each_batch(
     limits: BatchLimits,
     mut take: impl FnMut(Vec<Stored>) -> bool,
 ) -> io::Result<()> {
-    let (pages, mut batch, mut bytes) = (Pages::open(database)?, Vec::new(), 0);
-    let mut pass = |batch: Vec<Stored>| match batch.is_empty() || take(batch) {
+    let pages = Pages::open(database)?;
+    let mut batcher = Batcher::new(limits);
+    let mut pass = |batch: Option<Vec<Stored>>| match batch.is_none_or(&mut take) {
         true => Ok(()),
         false => Err(io::Error::from(io::ErrorKind::Interrupted)),
     };
     pages.walk_bucket(RECORDS, &mut |record| {
         let KeyValue { key, value, lease, created, revision, .. } = content(&record)?;
-        let key = key.unwrap_or_default();
-        // A request names each key twice.
-        let more = 2 * key.len() + value.len();
-        if batch.len() >= limits.keys || bytes + more > limits.bytes {
-            bytes = 0;
-            pass(std::mem::take(&mut batch))?;
-        }
-        bytes += more;
-        batch.push(Stored { key, value, lease, created, revision });
-        Ok(())
+        let stored = Stored { key: key.unwrap_or_default(), value, lease, created, revision };
+        pass(batcher.add(stored.request_bytes(), stored))
     })?;
-    pass(batch)
+    pass(batcher.take())
 }
 
 /// How many keys etcd would serve. That takes a set of all keys, which may not fit in memory: so their hashes

@@ -66,3 +66,33 @@ fn many_plain_keys_come_back_under_by_role_and_can_be_taken_back() {
     bad_input_changes_nothing(&model, &last);
     model.assert_no_hook_failed();
 }
+
+/// Writes 10,000 keys among 50,000 others, and deletes them again. Half of them are written just before that.
+const SCATTER: &str = r#"cd /var/snap/etcd/common && python3 - <<'END'
+import base64, http.client, json, ssl
+tls = ssl.create_default_context(cafile="ca.crt")
+tls.load_cert_chain("client.crt", "client.key")
+etcd = http.client.HTTPSConnection("127.0.0.1:2379", context=tls)
+def send(operation, numbers):
+    for first in range(0, len(numbers), 100):
+        keys = [base64.b64encode(b"/app/%05d" % n).decode() for n in numbers[first:first + 100]]
+        etcd.request("POST", "/v3/kv/txn", json.dumps({"success": [{operation: {"key": key}} for key in keys]}))
+        assert json.load(etcd.getresponse())["succeeded"]
+send("request_put", range(60_000))
+send("request_delete_range", range(0, 30_000, 6))
+send("request_put", range(30_000, 60_000, 6))
+send("request_delete_range", range(30_000, 60_000, 6))
+END"#;
+
+#[test]
+fn scattered_keys_are_restored_in_few_transactions() {
+    let model = with_store(cluster(PRESENT, 1, &[]));
+    model.shell(UNIT, SCATTER);
+    let revision = || put(&model, "mark 1").parse::<i64>().unwrap();
+    let before = revision();
+    let found = model.run_action(UNIT, &["list-changes"]);
+    let done = model.run_action(UNIT, &[&words(&found["next"])[..], &["confirm=true"]].concat());
+    assert_eq!(done["changed"], "10000 keys were restored");
+    let transactions = revision() - before - 1;
+    assert!(transactions <= 500, "{transactions} transactions");
+}
