@@ -191,6 +191,7 @@ mod tests {
             ]
         );
         assert_eq!(typed("/🙂/c/d".as_bytes()), r#"prefix="/\U0001F642/""#);
+        assert_eq!(typed("/a\u{202e}b/c/d".as_bytes()), r#"prefix="/a\U0000202Eb/""#);
         assert_eq!([words(b"a\n/b"), words(b"\xff/"), words(b"a*1")], [None, None, None]);
     }
 }

@@ -48,10 +48,19 @@ pub(crate) fn shown(key: &[u8]) -> String {
     printable(&text) + if key.len() > SHOWN_MAX { "…" } else { "" }
 }
 
-/// The text with YAML's escapes for the characters, such as emoji, that make Juju quote and fold a whole result.
+/// The text with YAML's escapes for the characters, such as emoji, that make Juju quote and fold a whole result,
+/// and for those that are invisible or change the direction of the text on a terminal.
 pub(crate) fn printable(text: &str) -> String {
     let escaped = |sign: char| match sign {
-        '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}'.. => format!("\\U{:08X}", u32::from(sign)),
+        '\u{ad}'
+        | '\u{61c}'
+        | '\u{180e}'
+        | '\u{200b}'..='\u{200f}'
+        | '\u{2028}'..='\u{202e}'
+        | '\u{2060}'..='\u{206f}'
+        | '\u{feff}'
+        | '\u{fff9}'..='\u{fffb}'
+        | '\u{fffe}'.. => format!("\\U{:08X}", u32::from(sign)),
         _ => sign.to_string(),
     };
     text.chars().map(escaped).collect()

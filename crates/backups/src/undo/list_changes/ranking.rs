@@ -20,6 +20,14 @@ pub(super) struct Ranking<'a> {
     pub edits: Vec<Burst<'a>>,
 }
 
+struct Change<'a> {
+    point: Point,
+    what: &'static str,
+    key: &'a [u8],
+    /// The start of its burst.
+    start: Point,
+}
+
 impl<'a> Ranking<'a> {
     pub fn new(finder: &'a Finder) -> Ranking<'a> {
         let (mut deletions, mut edits): (Vec<_>, Vec<_>) = finder
@@ -45,25 +53,36 @@ impl<'a> Ranking<'a> {
         shown
     }
 
-    /// Points to the newest burst or creation, unless the list begins with it. `top` is the start of
-    /// the first burst in the list.
+    /// Points to the newest edit, deletion or creation, unless it is in the first burst of the list, which starts at `top`.
     pub fn newest_change(&self, finder: &Finder, top: Point) -> Option<String> {
         let mut changes = Vec::new();
         for burst in self.deletions.iter().chain(&self.edits) {
-            let edit = burst.edits.first().map(|it| (burst.first, "edit", &it.key));
-            changes.extend(edit.or(burst.deletions.first().map(|it| (burst.first, "deletion", &it.key))));
+            let start = burst.first;
+            for edit in &burst.edits {
+                changes.push(Change { point: edit.last, what: "edit", key: &edit.key, start });
+            }
+            // What Kubernetes deletes in consequence is no further change by anybody.
+            for deletion in burst.deletions.iter().filter(|it| it.parent.is_none()) {
+                changes.push(Change {
+                    point: deletion.last_begun,
+                    what: "deletion",
+                    key: &deletion.key,
+                    start,
+                });
+            }
         }
-        let creation = finder.edits.creations.newest_first().into_iter().find(|it| it.is_by_person());
-        changes.extend(creation.map(|it| (it.first, "creation", &it.key)));
-        let (start, what, key) = changes.into_iter().max()?;
+        if let Some(it) = finder.edits.creations.newest_first().into_iter().find(|it| it.is_by_person()) {
+            changes.push(Change { point: it.first, what: "creation", key: &it.key, start: it.first });
+        }
+        let Change { point, what, key, start } = changes.into_iter().max_by_key(|it| it.point)?;
         if start == top {
             return None;
         }
         Some(format!(
             "Newest change: the {what} of {} at {}, revision {}.",
             shown(key),
-            start.at,
-            start.revision
+            point.at,
+            point.revision
         ))
     }
 

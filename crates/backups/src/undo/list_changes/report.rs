@@ -28,6 +28,8 @@ use crate::undo::restore_keys::receipts;
 const SHOWN_MAX: usize = 20;
 /// No further burst of edits is shown once the text has this many bytes, since Juju limits the size of a result.
 const TEXT_MAX: usize = 45_000;
+/// The most bytes of the whole text. Juju's result is cut at 96 KiB, and the action may add a line.
+const LISTING_MAX: usize = 90_000;
 /// Edits that go on for longer than this are an application's work rather than one command's.
 const COMMAND_MAX: Duration = Duration::from_mins(2);
 /// A run of writes ends after this long without one.
@@ -156,8 +158,13 @@ impl Changes {
         } else if matches!(selection, Selection::Key(_)) && listing.next.is_none() {
             listing.lines.push(format!("The log shows nothing to undo {}.", self.searched(wording)));
         }
-        listing.lines.extend(self.unknown_values(wording));
-        listing.lines.extend(failure.map(|why| format!("WARNING: cannot show the changed fields: {why}.")));
+        let mut warnings =
+            if matches!(selection, Selection::Key(_)) { Vec::new() } else { self.overflows(wording) };
+        warnings.extend(self.unknown_values(wording));
+        warnings.extend(failure.map(|why| format!("WARNING: cannot show the changed fields: {why}.")));
+        let room = LISTING_MAX.saturating_sub(text_bytes(&warnings) + text_bytes(&found.gaps));
+        cut(&mut listing.lines, room, wording);
+        listing.lines.extend(warnings);
         // A hole may hide the largest deletion of all, so it is named first.
         let place = if found.before_hole.is_some() { 0 } else { listing.lines.len() };
         listing.lines.splice(place..place, found.gaps.iter().cloned());
@@ -218,7 +225,6 @@ impl Changes {
             "Edits of these keys are not listed, because they are written constantly ({key} lists them):"
         );
         listing.lines.extend(self.finder.edits.frequent.under(&frequent));
-        listing.lines.extend(self.overflows(wording));
         if !self.writes.is_empty() {
             listing
                 .lines
@@ -394,7 +400,24 @@ impl Changes {
 }
 
 fn has_room(listing: &Listing) -> bool {
-    listing.lines.iter().map(String::len).sum::<usize>() < TEXT_MAX
+    text_bytes(&listing.lines) < TEXT_MAX
+}
+
+fn text_bytes(lines: &[String]) -> usize {
+    lines.iter().map(|line| line.len() + 1).sum()
+}
+
+/// Drops the end of a list that has more than `room` bytes. No command is parted from the warnings below it.
+fn cut(lines: &mut Vec<String>, room: usize, wording: &dyn Wording) {
+    if text_bytes(lines) <= room {
+        return;
+    }
+    while text_bytes(lines) > room {
+        let heading = lines.iter().rposition(|line| !line.starts_with(' '));
+        lines.truncate(heading.unwrap_or(0));
+    }
+    let [since, until, prefix] = ["since", "until", "prefix"].map(|name| wording.parameter(name));
+    lines.push(format!("WARNING: the rest of the list is too long to show. Narrow the search with {since}, {until} or {prefix}."));
 }
 
 fn note_write(writes: &mut VecDeque<Writes>, point: Point, key: &[u8], kind: ChangeKind) {

@@ -410,6 +410,10 @@ fn the_newest_change_is_named_above_older_deletions() {
     assert!(!example.run("list-changes")["output"].contains("Newest"));
     example.put(WEB, 1, Some("kubectl-set"));
     assert!(example.run("list-changes")["output"].starts_with(&format!("Newest change: the edit of {WEB}")));
+    example.etcd.now_ms += 60_000;
+    example.put(WEB, 2, Some("kubectl"));
+    example.put(JOB, 2, Some("kubectl"));
+    assert_says(&example.run("list-changes"), &format!("Newest change: the edit of {JOB}"));
 }
 
 #[test]

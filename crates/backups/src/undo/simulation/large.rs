@@ -110,6 +110,22 @@ fn scattered_and_revised_keys_are_restored_and_rolled_back_in_full_batches() {
     }
 }
 
+#[test]
+fn a_list_of_unprintable_keys_fits_into_a_result_with_its_closing_warning() {
+    let mut etcd = with_keys(&[]);
+    etcd.has_damaged_backup = true;
+    let unprintable = "\u{1f}".repeat(100);
+    for burst in 0..20 {
+        etcd.now_ms += 60_000;
+        delete_one_by_one(&mut etcd, &numbered(20, |it| format!("/{burst}/{}/{it}{unprintable}", it % 4)));
+    }
+    etcd.commit(vec![etcd::put("/unknown", Vec::new(), 0)]);
+    let found = list(&mut etcd);
+    assert!(found["output"].len() < 96 << 10);
+    assert_says(&found, "the rest of the list is too long to show");
+    assert!(found["output"].ends_with("the full backup is damaged."));
+}
+
 /// Each history has more deletions than are kept by name.
 mod slow {
     use super::*;
