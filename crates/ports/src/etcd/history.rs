@@ -7,11 +7,12 @@
 #[cfg(test)]
 mod against_etcd;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use etcd_client::proto::{PbEvent, PbKeyValue};
 use etcd_client::{EventType, GetOptions};
+use futures_util::future::try_join_all;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
@@ -24,6 +25,8 @@ use crate::digest::{Context, SHA256};
 
 /// The most leases whose lifetimes are remembered.
 const LEASES_MAX: usize = 50_000;
+/// The most leases that are looked up at the same time. A follower forwards each lookup to the raft leader.
+const LOOKUPS_MAX: usize = 64;
 /// The most bytes of one revision's changes, beside the values of one request: a deletion of about 300,000 of Kubernetes' keys.
 const CHANGES_BYTES_MAX: usize = 24 << 20;
 /// How long the first revision may take if it must come, and if a compaction or a restore may have left nothing of it.
@@ -155,6 +158,11 @@ impl Client {
             Arrival::Gap => None,
         })
     }
+
+    async fn granted_lifetime(&self, lease: i64) -> Result<i64> {
+        let ask = async |mut client: etcd_client::Client| client.lease_time_to_live(lease, None).await;
+        Ok(self.call("lease lookup", ask).await?.granted_ttl())
+    }
 }
 
 impl History {
@@ -230,12 +238,19 @@ impl History {
         if let Some(known) = self.lifetimes.get(&lease).copied().or((lease == 0).then_some(0)) {
             return Ok(known);
         }
-        let ask = async |mut client: etcd_client::Client| client.lease_time_to_live(lease, None).await;
-        let granted = self.client.call("lease lookup", ask).await?.granted_ttl();
+        // Thousands of services may register at once, and a round trip for each would hold up the change log.
+        let mut leases = HashSet::from([lease]);
+        self.watch.peek_leases(|next| {
+            if next != 0 && !self.lifetimes.contains_key(&next) {
+                leases.insert(next);
+            }
+            leases.len() < LOOKUPS_MAX
+        });
+        let found = try_join_all(leases.iter().map(|lease| self.client.granted_lifetime(*lease))).await?;
         if self.lifetimes.len() >= LEASES_MAX {
             self.lifetimes.clear();
         }
-        self.lifetimes.insert(lease, granted);
-        Ok(granted)
+        self.lifetimes.extend(leases.into_iter().zip(found));
+        Ok(self.lifetimes[&lease])
     }
 }

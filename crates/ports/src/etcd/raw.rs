@@ -7,6 +7,7 @@
 use std::time::UNIX_EPOCH;
 
 use etcd_client::proto::PbWatchResponse;
+use futures_util::FutureExt as _;
 use http_body_util::{BodyExt as _, Full, Limited};
 use prost::Message as _;
 use prost::bytes::Bytes;
@@ -22,6 +23,8 @@ use super::tuning::REQUEST_BYTES_MAX;
 const FIELD_MAX: usize = REQUEST_BYTES_MAX + (1 << 20);
 /// Bytes; a server's metrics take a few hundred kilobytes.
 const METRICS_MAX: usize = 16 << 20;
+/// Bytes; a watch reads no further ahead than this.
+const AHEAD_MAX: usize = 1 << 20;
 /// Each message of gRPC follows a flag and its length.
 const PREFIX: usize = 5;
 
@@ -132,6 +135,26 @@ impl Watch {
         let response = PbWatchResponse::decode(field).map_err(|_| garbled())?;
         (self.left, self.at) = (self.left - length, self.at + length);
         Ok(Some((response, self.left == 0)))
+    }
+
+    /// Shows `see` the leases of the coming events that have arrived already, until it returns false. The events stay
+    /// unread, and so does an error after them.
+    pub fn peek_leases(&mut self, mut see: impl FnMut(i64) -> bool) {
+        while self.status.is_none() && self.unread.len() - self.at < AHEAD_MAX {
+            let Some(received) = self.receive().now_or_never() else { break };
+            if let Err(status) = received {
+                self.status = Some(status);
+            }
+        }
+        let Watch { at, left, .. } = *self;
+        while let Ok(Some((field, _))) = self.field() {
+            let mut pairs = field.events.iter().flat_map(|event| &event.kv);
+            if !pairs.all(|pair| see(pair.lease)) {
+                break;
+            }
+        }
+        self.at = at;
+        self.left = left;
     }
 
     /// Waits for more bytes. Nothing is lost if it is cancelled.

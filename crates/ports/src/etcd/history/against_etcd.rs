@@ -1,6 +1,6 @@
 //! Watches, hashes and the time of real servers.
 
-use etcd_client::{DeleteOptions, Txn, TxnOp};
+use etcd_client::{DeleteOptions, PutOptions, Txn, TxnOp};
 
 use super::*;
 use crate::etcd::test_server::{PATIENCE, Pki, Server, on_every_version};
@@ -78,5 +78,28 @@ fn a_large_deletion_arrives_whole_and_one_beyond_the_limit_is_a_gap() {
         let (mut history, _) = client.history(revision - 1, "").await.unwrap().unwrap();
         assert!(matches!(history.next(PATIENCE).await.unwrap(), Arrival::Gap));
         assert!(fingerprint(&client, revision, "").await.is_some(), "a timeline can begin there");
+    });
+}
+
+#[test]
+fn the_leases_of_a_backlog_are_looked_up_together_and_each_key_gets_its_own_lifetime() {
+    on_every_version(async |binaries| {
+        let pki = Pki::new();
+        let server = Server::alone(&binaries, &pki).await;
+        let client = server.client.clone().with_timeout(PATIENCE);
+        let mut raw = client.raw().await;
+        let from = client.put(b"before", b"").await.unwrap();
+        let lifetimes = 1000..1000 + 2 * LOOKUPS_MAX as i64;
+        for ttl_s in lifetimes.clone() {
+            let options = PutOptions::new().with_lease(client.grant(ttl_s).await.unwrap());
+            raw.put(ttl_s.to_string(), "", Some(options)).await.unwrap();
+        }
+        let (mut history, _) = client.history(from, "").await.unwrap().unwrap();
+        for ttl_s in lifetimes {
+            let (_, changes) = next(&mut history).await;
+            assert_eq!(changes[0].key, ttl_s.to_string().as_bytes());
+            assert_eq!(changes[0].lease_ttl_s, ttl_s);
+            assert_eq!(history.lifetimes.len() % LOOKUPS_MAX, 0);
+        }
     });
 }
