@@ -53,6 +53,11 @@ pub(super) struct Opened<'a> {
 }
 
 impl Opened<'_> {
+    /// Whether the cluster's last writes are on their way to the store, so that waiting for them can succeed.
+    pub fn is_recording(&self) -> bool {
+        self.settings.has_log() && !elsewhere::is_paused()
+    }
+
     pub fn of<'a>(host: &'a Host, unit: &UnitName) -> Result<Opened<'a>> {
         let retries = Retries::for_command(Front::Charm, |notice| {
             tokio::spawn(async move { Tools::default().progress(&notice).await });

@@ -21,6 +21,7 @@ use super::restore::stored::StoredState;
 use super::snapshot::target::telling;
 
 const NAME: &str = "list-changes";
+const PAUSED: &str = "WARNING: this unit's built-in store is paused for lack of space, so the log lacks the latest changes. Run the health action to see what to do.";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -83,6 +84,9 @@ async fn list(asked: &Request<'_>, given: &Parameters, query: &Query, tools: &To
         };
         let mut listing =
             list_changes::run(reader, &source, living.map(|it| it.revision), query, &commands).await?;
+        if living.is_some() && elsewhere::is_paused() {
+            listing.lines.insert(0, PAUSED.to_owned());
+        }
         let line = other_units(asked, &source, query, &listing);
         listing.lines.extend(line);
         Ok(listing)

@@ -135,7 +135,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         }
         let depth = log_range::depth_around(provenance.plan.full.id);
         listing::update(&opened.store, &mut provenance.source, depth).await.context("nothing was changed")?;
-        if is_own_log && opened.settings.has_log() {
+        if is_own_log && opened.is_recording() {
             listing::await_revision(
                 &opened.store,
                 &mut provenance.source,

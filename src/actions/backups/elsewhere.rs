@@ -153,6 +153,11 @@ impl Holders {
     }
 }
 
+/// Whether this unit's built-in store records nothing at present.
+pub(crate) fn is_paused() -> bool {
+    state_file::read(Path::new(WORK)).is_paused()
+}
+
 /// Whether this unit's built-in store lacks recent writes because it was paused.
 pub(crate) fn was_paused() -> bool {
     state_file::read(Path::new(WORK)).was_paused()

@@ -409,7 +409,7 @@ async fn living(
         Until::Time(_) | Until::End => Some(revision),
         Until::Backup => None,
     };
-    if let Some(wanted) = wanted.filter(|_| settings.has_log()) {
+    if let Some(wanted) = wanted.filter(|_| opened.is_recording()) {
         listing::await_revision(store, source, wanted, depth, listing::CATCHING_UP).await?;
     }
     let needs_proof = matches!(until, Until::Time(_) | Until::End) || source.highest_revision() == revision;

@@ -124,8 +124,8 @@ fn gaps(
         let Point { revision, at: from } = hole.from;
         let to = hole.to.at;
         let words = format!(
-            "The log has a gap from {from} to {to}; a very large deletion can cause this. The last revision \
-             before the gap is {revision}: {}.",
+            "The log has a gap from {from} to {to}; a paused built-in store or a very large deletion can cause \
+             this. The last revision before the gap is {revision}: {}.",
             wording.before_hole(revision)
         );
         gaps.push(Gap { from, to, words, before_hole: Some(revision) });
