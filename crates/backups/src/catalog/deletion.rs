@@ -53,6 +53,7 @@ impl Pruning {
                 tiers: Tiers::NONE,
                 now: Timestamp::MAX,
                 drilled: Drilled::None,
+                fills_holes: false,
             };
             let expired: Vec<Expired> = retention::expired(source, &Manifests::new(), policy).collect();
             if expired.iter().all(|expired| expired.timeline().is_none()) {

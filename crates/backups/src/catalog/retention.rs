@@ -6,9 +6,10 @@
 //!
 //! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
 //! so does the last one that has passed a drill, unless it is plain and new ones are encrypted. The [`tiers`] only add
-//! to that. No full backup goes while the newest history has none.
+//! to that. No full backup goes while the newest history has none, and no earlier timeline while it fills a hole.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use etcd_charm_ports::etcd::MemberId;
 use etcd_charm_rules::options::Tiers;
@@ -35,6 +36,8 @@ pub(crate) struct Policy {
     /// The earliest that the true time can be.
     pub now: Timestamp,
     pub drilled: Drilled,
+    /// An earlier timeline stays while it has revisions that the window's own timelines lack.
+    pub fills_holes: bool,
 }
 
 /// Among which full backups the last one that has passed a drill stays.
@@ -205,23 +208,72 @@ fn of_timeline(
 }
 
 /// For each timeline that the window needs, the earliest full backup that must stay. A timeline is needed until its
-/// successor is a whole window old, and for as long as a needed timeline inherits from it.
+/// successor is a whole window old, and for as long as a needed timeline inherits from it or has a hole that it fills.
 fn bases(source: &Source, policy: Policy) -> BTreeMap<TimelineId, Point> {
     let mut bases = BTreeMap::new();
     for timeline in &source.timelines {
         let Some(needed) = first_in_window(timeline, policy) else { continue };
         let history = History::of(source, timeline);
         let base = history.whole_fulls().rfind(|full| full.id <= needed).map_or(BEGINNING, |full| full.id);
-        for part in history.parts {
-            // A timeline that is newer than the landmark's is kept whole, including a full backup that sorts before its
-            // origin.
-            let is_newer = matches!(policy.window, Window::Since(then, _) if part.timeline.id > then);
-            let base = if is_newer { BEGINNING } else { base };
-            let earliest = bases.entry(part.timeline.id).or_insert(base);
-            *earliest = base.min(*earliest);
+        keep_from(&mut bases, &history, base, policy.window);
+        let is_current = matches!(policy.window, Window::Since(then, _) if timeline.id >= then);
+        if policy.fills_holes && is_current {
+            keep_copies(&mut bases, &history, needed.revision, policy.window);
         }
     }
     bases
+}
+
+fn keep_from(bases: &mut BTreeMap<TimelineId, Point>, history: &History<'_>, base: Point, window: Window) {
+    for part in &history.parts {
+        // A timeline that is newer than the landmark's is kept whole, including a full backup that sorts before its
+        // origin.
+        let is_newer = matches!(window, Window::Since(then, _) if part.timeline.id > then);
+        let base = if is_newer { BEGINNING } else { base };
+        let earliest = bases.entry(part.timeline.id).or_insert(base);
+        *earliest = base.min(*earliest);
+    }
+}
+
+/// Keeps the earlier histories that can restore a revision from `first` on which `history` cannot. Two units may have
+/// recorded the same revisions, and the store may have lost the later copy.
+fn keep_copies(bases: &mut BTreeMap<TimelineId, Point>, history: &History<'_>, first: i64, window: Window) {
+    let holes = holes(history, first);
+    if holes.is_empty() {
+        return;
+    }
+    let id = history.id();
+    for timeline in &history.source.timelines {
+        if timeline.id < id && timeline.id.cluster == id.cluster && timeline.id.era == id.era {
+            let earlier = History::of(history.source, timeline);
+            if let Some(base) = base_for_holes(&earlier, &holes) {
+                keep_from(bases, &earlier, base, window);
+            }
+        }
+    }
+}
+
+/// The revisions from `first` to the history's end that it cannot restore.
+fn holes(history: &History<'_>, first: i64) -> Vec<Range<i64>> {
+    let mut holes = Vec::new();
+    let mut next = first;
+    for span in history.spans() {
+        holes.push(next..span.from.revision);
+        next = next.max(span.to.revision.saturating_add(1));
+    }
+    holes.push(next..history.timeline.highest().saturating_add(1));
+    holes.retain(|hole| !hole.is_empty());
+    holes
+}
+
+/// The full backup from which `history` restores the first revision that it has of these holes.
+fn base_for_holes(history: &History<'_>, holes: &[Range<i64>]) -> Option<Point> {
+    let revision = history.spans().into_iter().find_map(|span| {
+        let hole =
+            holes.iter().find(|hole| hole.start <= span.to.revision && span.from.revision < hole.end)?;
+        Some(hole.start.max(span.from.revision))
+    })?;
+    history.whole_fulls().map(|full| full.id).rfind(|id| id.revision <= revision)
 }
 
 /// The earliest point of this timeline that must stay restorable; `None` if it has ended before the window.
@@ -253,6 +305,7 @@ mod tests {
         tiers: Tiers::NONE,
         now: Timestamp::MAX,
         drilled: Drilled::Any,
+        fills_holes: true,
     };
 
     /// The revisions of the full backups and the ends of the segments that go.
@@ -315,5 +368,20 @@ mod tests {
         let parent = timeline(id(1), &[1, 5], &[(2, 4), (5, 9)]);
         let all = source([parent, continuing(9, timeline(id(2), &[], &[(10, 12)]))]);
         assert_eq!(gone(&all, 1, Window::Since(id(2), point(5)), Drilled::Any), (vec![1], vec![4]));
+    }
+
+    #[test]
+    fn an_earlier_timeline_stays_while_it_fills_a_hole_in_the_window() {
+        let earlier = timeline(id(1), &[1, 8], &[(2, 7), (8, 30)]);
+        let beside = |fulls: &[i64], log: &[(i64, i64)], window_start| {
+            let all = source([earlier.clone(), timeline(id(2), fulls, log)]);
+            gone(&all, 1, Window::Since(id(2), point(window_start)), Drilled::Any)
+        };
+        let unbroken = [(11, 39), (40, 45)];
+        let broken = [(11, 15), (17, 39), (40, 45)];
+        assert_eq!(beside(&[10, 40], &unbroken, 10), (vec![1, 8], vec![7, 30]));
+        assert_eq!(beside(&[10, 40], &broken, 10), (vec![1], vec![7]), "a segment is lost");
+        assert_eq!(beside(&[40], &unbroken, 10), (vec![1], vec![7]), "a full backup is lost");
+        assert_eq!(beside(&[10, 40], &broken, 40), (vec![1, 8, 10], vec![7, 30, 15, 39]), "the hole is old");
     }
 }

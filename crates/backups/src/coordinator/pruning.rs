@@ -24,6 +24,7 @@ pub(super) fn policy(
         tiers: retention.tiers,
         now,
         drilled: if settings.recipients.is_empty() { Drilled::Any } else { Drilled::Encrypted },
+        fills_holes: true,
     }
 }
 

@@ -32,9 +32,15 @@ pub const OLD_MAJORITY_RECORDS: &[Fault] = &[
 #[track_caller]
 fn assert_true(deployment: Deployment, faults: &[Fault]) {
     for timing in 0..TIMINGS {
-        let scenario = Scenario { deployment, faults: faults.to_vec(), timing };
-        run::play(&scenario, None, Mode::Thorough).assert_true(&scenario);
+        assert_true_with_timing(deployment, faults, timing);
     }
+}
+
+/// For faults that have their effect only with a rare timing.
+#[track_caller]
+fn assert_true_with_timing(deployment: Deployment, faults: &[Fault], timing: u64) {
+    let scenario = Scenario { deployment, faults: faults.to_vec(), timing };
+    run::play(&scenario, None, Mode::Thorough).assert_true(&scenario);
 }
 
 #[test]
@@ -266,4 +272,15 @@ fn the_advised_restore_avoids_a_timeline_that_reaches_the_lost_revision_between_
     let outage = [Store(Hangs), busy(2), Calm, busy(11)];
     let faults = [&first_day[..], &week, &last_day, &outage, &[SetBack(7, 3), pass(0, 1), Calm]].concat();
     assert_true(Deployment { keep: 4, window: 10 * MINUTE, ..THREE_UNITS }, &faults);
+}
+
+#[test]
+fn the_only_restorable_copy_of_a_revision_stays_after_the_store_has_lost_a_segment() {
+    let pass = |ticks, busy| Pass { ticks, busy };
+    let cut_off = [idle(45), pass(10, 5), pass(10, 5), Link(0, Hangs), pass(10, 1), Compact, idle(10)];
+    let recorded_twice = [Reboot(0), pass(10, 1), pass(45, 5)];
+    let pruned = [LoseObject(2), idle(2), Heal, pass(10, 1), FillStores, idle(10), busy(10)];
+    let tiers = Tiers { daily: 2, weekly: 1, ..Tiers::NONE };
+    let deployment = Deployment { keep: 3, tiers, window: MINUTE, ..THREE_UNITS };
+    assert_true_with_timing(deployment, &[&cut_off[..], &recorded_twice, &pruned].concat(), 875_924_011_299);
 }

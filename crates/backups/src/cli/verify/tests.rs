@@ -112,6 +112,7 @@ fn write_copy(root: &Path, source: &Source, pruning: Pruning, random: &mut fastr
         tiers: Default::default(),
         now: Timestamp::MAX,
         drilled: retention::Drilled::Encrypted,
+        fills_holes: true,
     };
     if pruning != Pruning::None {
         objects.insert(retention::expiry(source, policy).unwrap().to_string(), Vec::new());
