@@ -170,6 +170,7 @@ impl Coordinator {
 
     /// Saves what this unit must still know if the store loses it.
     fn remember(&mut self, source: &Source, findings: &Findings) {
+        self.saved.note_first_listing(source);
         if !findings.misses_backups {
             self.saved.forget_lost_landmarks(source);
             self.saved.store.oldest = source.fulls().min().copied();

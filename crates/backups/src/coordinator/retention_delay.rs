@@ -44,13 +44,20 @@ impl SavedState {
         self.retention_delay.map_or(wanted, |delay| delay.earlier.union(wanted))
     }
 
+    /// Remembers whether the store had backups before this unit. Their dates cannot show that if a clock was ahead.
+    pub(super) fn note_first_listing(&mut self, source: &Source) {
+        // Earlier versions did not record their first listing, but they did record the oldest backup.
+        let is_first = self.store.oldest.is_none();
+        self.store.had_backups.get_or_insert(is_first && source.fulls().next().is_some());
+    }
+
     /// Whether a delay may be running that began before this unit's service first started.
     pub(super) fn may_have_missed_delay(&self, source: &Source, time: TimeRange) -> bool {
         if self.now() >= ServiceTime::ZERO + DELAY || self.retention_applied_by.is_some() {
             return false;
         }
         let own_lifetime = self.wall_time(ServiceTime::ZERO, time.latest)..=time.latest;
-        source.fulls().any(|full| !own_lifetime.contains(&full.id.at))
+        self.store.had_backups == Some(true) || source.fulls().any(|full| !own_lifetime.contains(&full.id.at))
     }
 
     /// Whether automatic pruning keeps more than the options specify.

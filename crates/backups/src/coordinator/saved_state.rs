@@ -118,6 +118,9 @@ pub struct KnownStore {
     /// The store's newest full backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest: Option<Full>,
+    /// Whether the store already had backups when this unit first listed it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) had_backups: Option<bool>,
     /// The landmarks, oldest first.
     landmarks: Vec<Landmark>,
     /// When the next round of reading back begins.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcd_charm_rules::options::Tiers;
 
 use super::faults::Fault::{self, *};
-use super::faults::Slip::NoLog;
+use super::faults::Slip::{KeepOne, NoLog};
 use super::faults::{busy, idle};
 use super::run::{self, Mode};
 use super::scenario::{Deployment, ONE_UNIT, Scenario, THREE_UNITS};
@@ -283,4 +283,13 @@ fn the_only_restorable_copy_of_a_revision_stays_after_the_store_has_lost_a_segme
     let tiers = Tiers { daily: 2, weekly: 1, ..Tiers::NONE };
     let deployment = Deployment { keep: 3, tiers, window: MINUTE, ..THREE_UNITS };
     assert_true_with_timing(deployment, &[&cut_off[..], &recorded_twice, &pruned].concat(), 875_924_011_299);
+}
+
+/// The previous machine's clock was ahead, so all its backups are dated after the new unit's start.
+#[test]
+fn a_new_unit_does_not_take_misdated_backups_for_its_own() {
+    let misdated = [Clock(0, 2_918_238), busy(20), HugeWrite, Calm];
+    let replaced = [Slip(KeepOne), Replace(0), busy(15), FillStores, Hours(7)];
+    let deployment = Deployment { keep: 3, window: 10 * MINUTE, ..ONE_UNIT };
+    assert_true_with_timing(deployment, &[&misdated[..], &replaced].concat(), 644_109_001_392);
 }
