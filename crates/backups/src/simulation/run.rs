@@ -36,7 +36,7 @@ pub enum Mode {
 pub struct Run {
     pub stage: Stage,
     pub services: Vec<Service>,
-    oracle: Oracle,
+    pub oracle: Oracle,
     copy: Option<DiskCopy>,
     /// The options that the operator means, while a slip lasts.
     intended: Option<Deployment>,

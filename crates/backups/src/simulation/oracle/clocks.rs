@@ -20,6 +20,8 @@ pub struct WrongClocks {
     believed_at: Timestamp,
     /// The times between the true and the shown one, whenever a wrong clock was believed.
     blurred: Vec<RangeInclusive<Timestamp>>,
+    /// Those of `blurred` in which the clock was ahead, so that each begins with the true time.
+    ahead: Vec<RangeInclusive<Timestamp>>,
 }
 
 impl WrongClocks {
@@ -71,15 +73,23 @@ impl WrongClocks {
         self.misled_at.push(stage.now);
         if is_believed {
             self.believed_at = stage.now;
-            // A restore may return the state from `DOUBT` before the wanted time, as the believed clock has dated it.
-            let end = if latest > stage.now { latest + DOUBT } else { latest };
-            self.blurred.push(earliest..=end);
+            self.blurred.push(earliest..=latest);
+            if latest > stage.now {
+                self.ahead.push(earliest..=latest);
+            }
         }
     }
 
     /// Whether a believed clock has moved something from one side of this time to the other.
     pub fn has_blurred(&self, at: Timestamp) -> bool {
         self.blurred.iter().any(|times| times.contains(&at))
+    }
+
+    /// The earliest true time that a believed clock, being ahead, has dated at most [`DOUBT`] before `at`. A restore to
+    /// `at` may return any state from then on.
+    pub fn earliest_dated_just_before(&self, at: Timestamp) -> Option<Timestamp> {
+        let just_before = self.ahead.iter().filter(|times| (at - DOUBT..=at).contains(times.end()));
+        just_before.map(|times| *times.start()).min()
     }
 
     /// Whether a clock was wrong at this time, or so shortly before that a service may still have doubted it.

@@ -71,8 +71,7 @@ impl Oracle {
                     self.verdicts.demand(Lie::Mixture, origin.revision == revision, words)
                 }
                 Wish::Time(at) => {
-                    let verdict = judge_time(etcd, shelf, restored.state(), at)
-                        .excuse(Excuse::ClockBelieved, self.clocks.has_blurred(at));
+                    let verdict = self.judge_time_with_clocks(etcd, shelf, restored.state(), at);
                     self.verdicts.record(Lie::WrongTime, verdict, words);
                 }
                 Wish::Latest => {
@@ -82,6 +81,13 @@ impl Oracle {
                 }
             }
         }
+    }
+
+    fn judge_time_with_clocks(&self, etcd: &Etcd, shelf: &Shelf, state: State, at: Timestamp) -> Verdict {
+        let earliest = self.clocks.earliest_dated_just_before(at);
+        let is_older_by_clock_error = earliest.is_some_and(|earliest| was_current(etcd, state, earliest, at));
+        judge_time(etcd, shelf, state, at)
+            .excuse(Excuse::ClockBelieved, self.clocks.has_blurred(at) || is_older_by_clock_error)
     }
 
     fn check_list(&mut self, stage: &Stage, shelf: &Shelf, listed: &Listed) {
@@ -127,14 +133,20 @@ fn is_last_in_cluster(etcd: &Etcd, member: &Cluster, restored: &Restored) -> boo
     restored.state() == member.present() || restored.warns("could not confirm")
 }
 
+/// Whether the application had this state at some moment between these two times.
+fn was_current(etcd: &Etcd, state: State, from: Timestamp, to: Timestamp) -> bool {
+    let mut spells = etcd.spells.iter().filter(|spell| spell.state == state);
+    spells.any(|spell| spell.from <= to + SLACK && etcd.replaced_at(spell) >= from - SLACK)
+}
+
 /// Whether the application had this state at that time, or just before.
 fn judge_time(etcd: &Etcd, shelf: &Shelf, state: State, at: Timestamp) -> Verdict {
+    if was_current(etcd, state, at - DOUBT, at) {
+        return Verdict::True;
+    }
     let spells = etcd.spells.iter().filter(|spell| spell.state == state);
     let begun: Vec<_> = spells.clone().filter(|spell| spell.from <= at + SLACK).collect();
     let just_before = at - DOUBT - SLACK;
-    if begun.iter().any(|spell| etcd.replaced_at(spell) >= just_before) {
-        return Verdict::True;
-    }
     let is_of_old_majority = begun.iter().any(|spell| spell.to >= just_before);
     let mut later_backups = shelf.backups().filter(|it| etcd.states[it.state].era > etcd.states[state].era);
     let is_recovery_seen = later_backups.any(|backup| backup.stored_at + TICK < at);
@@ -149,4 +161,24 @@ fn judge_time(etcd: &Etcd, shelf: &Shelf, state: State, at: Timestamp) -> Verdic
 fn is_restorable(etcd: &Etcd, shelf: &Shelf, state: State) -> bool {
     let wish = Wish::Revision(etcd.states[state].revision);
     shelf.restore(wish, None).is_ok_and(|restored| restored.state() == state)
+}
+
+#[test]
+fn just_after_the_times_that_a_clock_has_blurred_only_its_error_is_excused() {
+    use crate::simulation::faults::{Fault, busy};
+    use crate::simulation::run::{self, Mode, Run};
+    use crate::simulation::scenario::{ONE_UNIT, Scenario};
+
+    let faults = vec![Fault::Clock(0, 60_000), busy(30), Fault::Heal, busy(60)];
+    let scenario = Scenario { deployment: ONE_UNIT, faults, timing: 0 };
+    let Run { stage, oracle, .. } = run::played(&scenario, None, Mode::Quick);
+    let healed_at = stage.now - 60 * TICK;
+    let wanted = healed_at + MINUTE + DOUBT / 2;
+    let verdict_on_state_at = |at: Timestamp| {
+        let spell = stage.etcd.spells.iter().rfind(|spell| spell.from <= at).unwrap();
+        oracle.judge_time_with_clocks(&stage.etcd, &stage.shelves[0], spell.state, wanted)
+    };
+    assert_eq!(verdict_on_state_at(healed_at), Verdict::Excused(Excuse::ClockBelieved));
+    assert_eq!(verdict_on_state_at(healed_at - MINUTE / 2), Verdict::False);
+    assert_eq!(verdict_on_state_at(wanted + MINUTE / 2), Verdict::False);
 }
