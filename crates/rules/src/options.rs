@@ -264,7 +264,7 @@ impl Reader<'_> {
         let read = match self.values.get(option) {
             None | Some(Value::Null) => Ok(default),
             Some(Value::Bool(value)) => Ok(*value),
-            Some(other) => Err(format!("{other} is neither true nor false")),
+            Some(other) => Err(format!("{other} is invalid; accepted: true, false")),
         };
         self.checked(option, read, default)
     }
@@ -273,7 +273,11 @@ impl Reader<'_> {
     fn integer(&mut self, option: &'static str, default: i64) -> i64 {
         let Some(value) = self.values.get(option).filter(|value| !value.is_null()) else { return default };
         let whole = value.as_i64().or_else(|| value.as_f64().filter(|f| f.fract() == 0.0).map(|f| f as i64));
-        self.checked(option, whole.ok_or_else(|| format!("{value} is not a whole number")), default)
+        self.checked(
+            option,
+            whole.ok_or_else(|| format!("{value} is invalid; accepted: a whole number")),
+            default,
+        )
     }
 
     fn port(&mut self, option: &'static str, default: u16) -> u16 {
@@ -435,7 +439,7 @@ impl Reader<'_> {
             self.conflict(
                 "tls_min_version",
                 "tls_cipher_suites",
-                "TLS1.3 cannot be combined with tls_cipher_suites",
+                "TLS1.3 cannot be combined with tls_cipher_suites; reset one of them",
             );
         }
         (self.checked("tls_cipher_suites", etcd::check_cipher_suites(&wanted), Vec::new()), version)

@@ -55,9 +55,12 @@ pub const OPTIONS: &[Row] = &[
     (&["tls_min_version=SSL3"], "tls_min_version: \"SSL3\" is invalid; accepted: TLS1.2, TLS1.3 or empty"),
     (
         &["tls_min_version=TLS1.3", "tls_cipher_suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"],
-        "tls_min_version: TLS1.3 cannot be combined with tls_cipher_suites",
+        "tls_min_version: TLS1.3 cannot be combined with tls_cipher_suites; reset one of them",
     ),
-    (&["extra_sans=a..b"], "extra_sans: \"a..b\" is neither a host name nor an IP address"),
+    (
+        &["extra_sans=a..b"],
+        "extra_sans: \"a..b\" is neither a host name nor an IP address; correct it, or remove it",
+    ),
     (
         &["extra_sans=10.1.2.300"],
         "extra_sans: \"10.1.2.300\" is not an IP address: it needs four numbers from 0 to 255",

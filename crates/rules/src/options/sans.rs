@@ -33,7 +33,7 @@ fn name(item: &str) -> Result<&str, &'static str> {
         _ if resembles_an_address(host) => Err("is not an IP address: it needs four numbers from 0 to 255"),
         _ if !host.is_ascii() => Err("is not in ASCII: write an international name in its xn-- form"),
         _ if is_host_name(host) => Ok(host),
-        _ => Err("is neither a host name nor an IP address"),
+        _ => Err("is neither a host name nor an IP address; correct it, or remove it"),
     }
 }
 

@@ -320,19 +320,46 @@ fn an_operator_is_told_what_to_do_in_one_line() {
     assert!(said(Status::active("two\nlines")).contains("not one line"));
     assert!(said(Status::active("Some(3)")).contains("debug output"));
     let vague = Reason::from(OptionReason::Invalid {
-        errors: "Wrong".into(),
+        errors: "port: the value is wrong".into(),
         summary: crate::reason::Short::new("Wrong"),
     });
     for next in [Next::Done(vague.clone()), Next::Wait(Waiting::Members(vague))] {
         assert!(refusal(&w, &next).contains("without saying what to do"));
     }
-    let twice = Reason::from(OptionReason::Invalid {
-        errors: "backup_retention: daily is given twice; keep one".into(),
-        summary: crate::reason::Short::new("backup_retention: the value is invalid"),
-    });
-    assert_eq!(super::words::check_reason(&twice), Ok(()));
     assert!(said(Status::active("many words ".repeat(100) + "more")).contains("too long"));
     assert_eq!(said(Status::active(format!("quotes {}", "9".repeat(5000)))), "");
+}
+
+#[test]
+fn the_status_about_an_invalid_option_says_which_value_to_set() {
+    use serde_json::json;
+    let all = [
+        json!({"port": 2380}),
+        json!({"port": 1.5}),
+        json!({"debug": 3}),
+        json!({"auto_compaction_mode": "revision", "auto_compaction_retention": "1h"}),
+        json!({"upgrade_window": "Sun 03:00"}),
+        json!({"backup_retention": "daily=14,daily=7"}),
+        json!({"backup_directory": "s3://bucket"}),
+        json!({"backup_recipients": "AGE-SECRET-KEY-1ABC"}),
+        json!({"client_access": "by_role", "client_prefixes": "a=/a/*"}),
+        json!({"client_access": "by_role", "client_prefixes": "a=etcd-charm/"}),
+        json!({"tls_cipher_suites": "TLS_RSA_WITH_AES_256_CBC_SHA"}),
+        json!({"tls_cipher_suites": "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "tls_min_version": "TLS1.3"}),
+        json!({"extra_sans": "a..b"}),
+        json!({"extra_sans": "10.1.2.300"}),
+        json!({"extra_sans": "10.0.0.0/24"}),
+        json!({"extra_sans": "ä.example"}),
+        json!({"etcd_settings": "max-request-byte=10MiB"}),
+        json!({"etcd_settings": "unsafe-no-fsync=true"}),
+        json!({"etcd_settings": "heartbeat-interval=50"}),
+        json!({"etcd_settings": "max-txn-ops=200 max-txn-ops=300"}),
+    ];
+    for values in all {
+        let errors = crate::options::Options::parse(values.as_object().unwrap()).unwrap_err();
+        let reason = crate::decide::wording::wrong_options(&errors);
+        assert_eq!(super::words::check_reason(&reason), Ok(()), "{values}");
+    }
 }
 
 #[test]

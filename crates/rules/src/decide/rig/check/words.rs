@@ -36,6 +36,24 @@ const REMEDIES: [&str; 24] = [
     "give it ",
 ];
 
+/// Further ways in which the message about an invalid option says which value to set.
+const BETTER_VALUES: [&str; 14] = [
+    "accepted with mode ",
+    "it needs ",
+    "must differ",
+    "did you mean ",
+    "use the option ",
+    "choose another ",
+    "add one ",
+    "keep one",
+    "remove one",
+    "remove it",
+    "remove the asterisk",
+    "list each ",
+    "write an international name ",
+    "generate a new key",
+];
+
 /// Ways in which a message says what the unit is waiting for.
 const AWAITED: [&str; 7] = [
     "aiting ",
@@ -52,7 +70,7 @@ pub(super) fn check_reason(reason: &Reason) -> Verdict {
     let names_cause = !reason.status().in_table().contains("see the health action for details");
     demand(names_cause, &format!("no short form fits: {reason}"))?;
     let advice = reason.advice();
-    if advice.is_empty() && reason.parts().into_iter().any(names_invalid_option) {
+    if advice.is_empty() && reason.parts().into_iter().any(names_better_value) {
         return check_line(&reason.to_string());
     }
     if advice.is_empty() || reason.kind() != StatusKind::Blocked {
@@ -62,9 +80,9 @@ pub(super) fn check_reason(reason: &Reason) -> Verdict {
     demand(advice.iter().any(|it| !it.remedies().is_empty()), &format!("blocked without a remedy: {reason}"))
 }
 
-/// The remedy for an invalid option is another value, so the message needs only the form `OPTION: PROBLEM`.
-fn names_invalid_option(reason: &Reason) -> bool {
-    matches!(reason, Reason::Option(OptionReason::Invalid { errors, .. }) if errors.contains(": "))
+fn names_better_value(reason: &Reason) -> bool {
+    let Reason::Option(OptionReason::Invalid { errors, .. }) = reason else { return false };
+    BETTER_VALUES.iter().any(|words| errors.contains(words))
 }
 
 fn check_line(words: &str) -> Verdict {
