@@ -1,6 +1,7 @@
 //! Restores from a store. The operator's [`target`] becomes a revision, if need be [`by_time`], and then a [`plan`] of
 //! objects. [`rebuild`] makes a database of those, with the [`log_reader`]. Callers begin with [`request`].
 
+pub(crate) mod ambiguity;
 pub mod by_time;
 pub mod clients;
 pub mod log_reader;

@@ -56,6 +56,7 @@ impl Lack {
             }
             RecordedLate { .. } | TimeAfterLog { .. } | TimeInHole { .. } => Some(Lack::Later),
             BackupTooLate { .. } | TimelinesDiffer(_) | TimelineMayHaveBegun { .. } | WrongClock(_) => None,
+            AmbiguousRevision { .. } => None,
         }
     }
 }

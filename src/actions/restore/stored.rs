@@ -232,6 +232,10 @@ impl StoredState {
         let target = self.target()?;
         let (source, living) = self.source(&opened, world, target.depth()).await?;
         let choice = self.plan(&opened, &rebuild, &source, living).await?;
+        // Without a backup's ID, the revision is one from list-changes, which shows only the newest history.
+        if target.backup.is_some() {
+            request::refuse_ambiguous(rebuild.reader(), &source, target, &choice.plan).await?;
+        }
         rebuild.write(&choice.plan, choice.plan.revision, selection).await.map_err(with_next_step)?;
         Ok(Provenance { source, living, warning: choice.warning(Front::Charm), plan: choice.plan })
     }
@@ -254,6 +258,7 @@ impl StoredState {
         let target = self.target()?;
         let (source, living) = telling(self.source(&opened, world, target.depth()), progress, tools).await?;
         let choice = self.plan(&opened, &rebuild, &source, living).await?;
+        request::refuse_ambiguous(rebuild.reader(), &source, target, &choice.plan).await?;
         let earlier = request::earlier_sources(&opened.store, self.whose(&opened), target, &source).await;
         let lost_writes = self.lost_writes_warning(&source, &opened, world);
         if let Some(warning) = &lost_writes {

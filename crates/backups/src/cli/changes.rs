@@ -10,7 +10,7 @@ use super::session::{Scratch, Session, USUAL_OUTPUT};
 use crate::catalog::history::{self, History};
 use crate::catalog::{Timeline, flaws};
 use crate::restore::target::{Target, Until};
-use crate::restore::{plan, request};
+use crate::restore::{ambiguity, plan, request};
 use crate::time::Timestamp;
 use crate::undo::command::{self, Wording};
 use crate::undo::keys::selection::Selection;
@@ -28,6 +28,7 @@ pub(super) async fn run(session: &Session<'_>, given: &ListChanges) -> Result<Ou
     let mut listing = list_changes::run(session.reader(&scratch), &source, None, &query, &commands).await?;
     if let Some(revision) = listing.revision_before
         && let Some(key) = given.key.as_ref().filter(|key| !key.is_empty())
+        && !commands.may_be_ambiguous(revision)
     {
         let get =
             session.command("get", &source.name, Target { until: Until::Revision(revision), backup: None });
@@ -62,6 +63,14 @@ struct Commands<'a> {
     histories: Vec<History<'a>>,
 }
 
+impl Commands<'_> {
+    /// Whether a command with this revision may be refused, because the revision has two meanings.
+    fn may_be_ambiguous(&self, revision: i64) -> bool {
+        let plan = plan::of_revision(&self.histories, revision, None);
+        plan.is_ok_and(|plan| !ambiguity::is_excluded(&self.histories, &plan))
+    }
+}
+
 impl Wording for Commands<'_> {
     fn error(&self, error: &anyhow::Error) -> String {
         failure::in_words(error)
@@ -76,6 +85,9 @@ impl Wording for Commands<'_> {
     }
 
     fn snapshot_before(&self, target: &command::Target) -> Option<String> {
+        if self.may_be_ambiguous(target.revision) {
+            return None;
+        }
         let plan = plan::of_revision(&self.histories, target.revision, None).ok()?;
         let target = Target { until: Until::Revision(target.revision), backup: None };
         Some(self.session.restore_command(&plan.source, target, USUAL_OUTPUT))

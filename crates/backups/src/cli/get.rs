@@ -35,6 +35,7 @@ pub(super) async fn run(session: &Session<'_>, given: &Get) -> Result<Output> {
     let reader = session.reader(&scratch);
     let source = request::find(reader.store, session.whose(), target.backup, target.depth()).await?;
     let choice = choose(reader, &source, target).await.map_err(with_advice)?;
+    request::refuse_ambiguous(reader, &source, target, &choice.plan).await?;
 
     let mut output = Output::default();
     output.warnings.extend(choice.warning(Front::CommandLine));

@@ -26,6 +26,7 @@ pub(super) async fn run(session: &Session<'_>, given: &Restore) -> Result<Output
     let source = request::find(reader.store, session.whose(), target.backup, target.depth()).await?;
     let Choice { plan, warnings } =
         request::plan(reader, &source, target, None).await.map_err(with_advice)?;
+    request::refuse_ambiguous(reader, &source, target, &plan).await?;
     let manifest = rebuild::open_manifest(reader, &plan.source, plan.full).await.map_err(with_advice)?;
     let version: Option<Version> = manifest.etcd_version.parse().ok();
 

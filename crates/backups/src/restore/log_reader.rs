@@ -1,6 +1,7 @@
 //! Reads the change log from a store. Its segments stay packed on the disk, and are unpacked a few at a time.
 
 use std::fs::File;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::{BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
 
@@ -54,11 +55,25 @@ pub struct Reader<'a> {
 impl Reader<'_> {
     /// Downloads a segment, and returns for each of its revisions between which two times it happened.
     pub async fn times(&self, source: &str, segment: &Segment) -> Result<Vec<Stretch>> {
+        self.summarize(source, segment, |revision| stretch(revision, segment)).await
+    }
+
+    /// Downloads a segment, and returns for each of its revisions a digest that is equal in all units' recordings.
+    pub(crate) async fn digests(&self, source: &str, segment: &Segment) -> Result<Vec<u64>> {
+        self.summarize(source, segment, digest).await
+    }
+
+    async fn summarize<T>(
+        &self,
+        source: &str,
+        segment: &Segment,
+        summary: impl Fn(&Revision) -> T,
+    ) -> Result<Vec<T>> {
         self.download(source, &[*segment]).await?;
         let mut all = Vec::new();
         let whole = [Part::whole(segment)];
         let take = |revisions: Vec<Revision>| {
-            all.extend(revisions.iter().map(|revision| stretch(revision, segment)));
+            all.extend(revisions.iter().map(&summary));
             Ok(())
         };
         self.read(source, &whole, "reading the change log", take).await?;
@@ -177,6 +192,15 @@ impl Reader<'_> {
         }
         Ok(())
     }
+}
+
+/// The times and the lifetimes of leases are left out, because they depend on when a unit has recorded the revision.
+fn digest(revision: &Revision) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for change in &revision.changes {
+        (&change.key, &change.value, change.lease).hash(&mut hasher);
+    }
+    hasher.finish()
 }
 
 /// A downloaded segment.

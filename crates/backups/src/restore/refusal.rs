@@ -134,6 +134,7 @@ pub enum Unavailable {
     RevisionTooEarly(i64),
     LogEnds { folder: String, reached: i64, wanted: i64 },
     Hole { folder: String, reached: i64, end: i64 },
+    AmbiguousRevision { revision: i64, timelines: [TimelineId; 2] },
     TimeTooEarly(Timestamp),
     TimelinesDiffer(Timestamp),
     TimelineMayHaveBegun { timeline: TimelineId, at: Timestamp },
@@ -164,6 +165,12 @@ impl Unavailable {
                 "the change log has a gap: the history that ends in {folder} has no intact object with \
                  revisions {} to {end}; {revision}{reached} is the last revision before the gap",
                 reached + 1
+            ),
+            Self::AmbiguousRevision { revision, timelines: [earlier, later] } => format!(
+                "revision {revision} has different data in the timelines {earlier} and {later}, which \
+                 continue the same backup: specify {} instead; for a day after a revert, the health action \
+                 shows the command that restores the lost writes",
+                TIME.of(front).trim_end()
             ),
             Self::TimeTooEarly(at) => format!("there is no backup from or before {at}"),
             Self::TimelinesDiffer(at) => {

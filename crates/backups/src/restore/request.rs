@@ -4,6 +4,7 @@ use anyhow::{Result, bail, ensure};
 use etcd_charm_ports::etcd::{self, UsersVersion};
 use etcd_charm_ports::lists::abridged;
 
+use super::ambiguity::{self, Digests};
 use super::by_time::{self, Read};
 use super::log_reader::Reader;
 use super::plan::Plan;
@@ -108,6 +109,30 @@ pub async fn plan(
         }
     }
     Ok(target::choose(&histories, target, living, &read)?)
+}
+
+/// Fails if the target is a revision that has [two meanings](ambiguity).
+pub async fn refuse_ambiguous(
+    reader: Reader<'_>,
+    source: &Source,
+    target: Target,
+    plan: &Plan,
+) -> Result<()> {
+    if !matches!(target.until, Until::Revision(_)) {
+        return Ok(());
+    }
+    let histories = target.histories(source);
+    let mut digests = Digests::new();
+    for segment in ambiguity::to_read(&histories, plan) {
+        match reader.digests(&source.name, &segment).await {
+            Ok(read) => drop(digests.insert(segment, read)),
+            // An unreadable segment of another timeline must not prevent a restore that does not need it.
+            Err(error) => {
+                tracing::warn!("cannot compare two timelines at revision {}: {error:#}", plan.revision)
+            }
+        }
+    }
+    Ok(ambiguity::check(&histories, plan, &digests)?)
 }
 
 /// Fails with the names of the other sources if this application has no backups, as with read-only credentials.

@@ -3,6 +3,7 @@
 use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_rules::options::moment;
 
+use super::ambiguity;
 use super::by_time::{self, Present, Read};
 use super::plan::{self, Plan};
 use super::refusal::{BACKUP, BadRequest, REVISION, TIME, Unavailable, Warning};
@@ -94,9 +95,12 @@ impl Target {
             return Target { backup, ..self };
         }
         let by_revision = Target { until: Until::Revision(plan.revision), backup };
-        match plan::of_revision(&by_revision.histories(source), plan.revision, backup) {
-            Ok(again) if again.segments == plan.segments => by_revision,
-            // A later timeline has that revision too, so only the time tells them apart.
+        let histories = by_revision.histories(source);
+        match plan::of_revision(&histories, plan.revision, backup) {
+            Ok(again) if again.segments == plan.segments && ambiguity::is_excluded(&histories, plan) => {
+                by_revision
+            }
+            // Another timeline has that revision too, so the revision does not tell them apart.
             _ => self,
         }
     }
@@ -243,5 +247,16 @@ mod tests {
         let checked = plan(&source([first.clone()]), target);
         let forked = source([first, continuing(6, timeline(id(2), &[], &[(7, 9)]))]);
         assert_eq!(target.pinned(&forked, &checked).in_words(Front::Charm), " time=1970-01-01T00:00:07.000Z");
+    }
+
+    #[test]
+    fn the_latest_state_is_not_pinned_to_a_revision_that_would_be_refused() {
+        let latest = Target { until: Until::End, backup: None };
+        let pinned = |differs_from| {
+            let source = ambiguity::tests::branched(&[(7, 8)], differs_from);
+            latest.pinned(&source, &plan(&source, latest)).until
+        };
+        assert_eq!(pinned(7), Until::End);
+        assert_eq!(pinned(i64::MAX), Until::Revision(8));
     }
 }

@@ -12,6 +12,8 @@ use super::scenario::{Deployment, ONE_UNIT, Scenario, THREE_UNITS};
 use super::stage::Link::{Hangs, Refuses, Works};
 use super::stage::MINUTE;
 use super::stage::Supervision::{Dies, Stopped};
+use crate::restore::refusal::Unavailable;
+use crate::restore::target::Until;
 
 /// Each list of faults is played with so many timings.
 const TIMINGS: u64 = 4;
@@ -292,4 +294,24 @@ fn a_new_unit_does_not_take_misdated_backups_for_its_own() {
     let replaced = [Slip(KeepOne), Replace(0), busy(15), FillStores, Hours(7)];
     let deployment = Deployment { keep: 3, window: 10 * MINUTE, ..ONE_UNIT };
     assert_true_with_timing(deployment, &[&misdated[..], &replaced].concat(), 644_109_001_392);
+}
+
+/// The status advises a revision until a unit that was cut off has uploaded its own continuation of the same backup.
+#[test]
+fn an_advised_restore_that_was_copied_before_a_late_timeline_arrived_is_refused() {
+    let deployment = Deployment { keep: 4, window: 10 * MINUTE, ..THREE_UNITS };
+    let after = |later: &[Fault]| {
+        let reverted = [busy(20), Link(1, Hangs), CopyDisks, busy(45), RevertDisks(7), busy(45)];
+        let faults = [&reverted, later].concat();
+        run::played(&Scenario { deployment, faults, timing: 0 }, None, Mode::Quick)
+    };
+    let copied = after(&[]).services[0].advised_restore().unwrap();
+    assert!(matches!(copied.until, Until::Revision(_)), "{copied:?}");
+
+    let run = after(&[HugeWrite, Pass { ticks: 45, busy: 5 }, Calm]);
+    let restore = |target| run.stage.shelves[0].restore_target(target, run.stage.member(0));
+    let outcome = restore(copied);
+    assert!(matches!(outcome, Err(Unavailable::AmbiguousRevision { .. })), "{outcome:?}");
+    let advised = run.services[0].advised_restore().unwrap();
+    assert!(!run.stage.etcd.is_living(restore(advised).unwrap().state()), "{advised:?}");
 }

@@ -15,6 +15,7 @@ use crate::coordinator;
 use crate::coordinator::lineage::{self, Answer, Lineage};
 use crate::format::names::{Full, Point, Segment, TimelineId, Tip};
 use crate::front::Front;
+use crate::restore::ambiguity;
 use crate::restore::by_time::{self, Stretch};
 use crate::restore::plan::Plan;
 use crate::restore::refusal::Unavailable;
@@ -315,6 +316,14 @@ impl Shelf {
             }
         }
         let choice = target::choose(&histories, target, living, &read)?;
+        if let Until::Revision(_) = target.until {
+            let states = |segment: Segment| {
+                self.logs[&segment].entries.iter().map(|entry| entry.state as u64).collect()
+            };
+            let to_read = ambiguity::to_read(&histories, &choice.plan);
+            let digests = to_read.into_iter().map(|segment| (segment, states(segment))).collect();
+            ambiguity::check(&histories, &choice.plan, &digests)?;
+        }
         Ok(Restored { path: self.rebuild(&choice.plan), warning: choice.warning(Front::Charm) })
     }
 }

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use super::verdicts::{Excuse, Lie, Verdict};
 use super::{DOUBT, Oracle};
+use crate::catalog::history;
+use crate::restore::plan;
+use crate::restore::refusal::Unavailable;
 use crate::simulation::cluster::{Cluster, Etcd, State};
 use crate::simulation::product::{self, Listed};
 use crate::simulation::shelf::{Restored, Shelf, Wish};
@@ -58,7 +61,11 @@ impl Oracle {
         let listed = product::list(stage, shelf);
         self.check_list(stage, shelf, &listed);
         for &wish in wishes {
-            let Ok(restored) = product::restore(stage, shelf, wish, member) else { continue };
+            let outcome = product::restore(stage, shelf, wish, member);
+            if let Err(Unavailable::AmbiguousRevision { revision, .. }) = outcome {
+                self.check_ambiguity(stage, shelf, revision);
+            }
+            let Ok(restored) = outcome else { continue };
             self.check_path(stage, &restored.path);
             let origin = &etcd.states[restored.state()];
             let words = || {
@@ -81,6 +88,15 @@ impl Oracle {
                 }
             }
         }
+    }
+
+    fn check_ambiguity(&mut self, stage: &Stage, shelf: &Shelf, revision: i64) {
+        let states = &stage.etcd.states;
+        let meanings = (0..states.len()).filter(|state| states[*state].revision == revision);
+        let logged = meanings.filter(|state| shelf.has_logged(*state)).count();
+        self.verdicts.demand(Lie::NotRestorable, logged > 1, || {
+            format!("at {} revision {revision} is refused as ambiguous, of\n{shelf}", stage.now)
+        });
     }
 
     fn judge_time_with_clocks(&self, etcd: &Etcd, shelf: &Shelf, state: State, at: Timestamp) -> Verdict {
@@ -159,8 +175,8 @@ fn judge_time(etcd: &Etcd, shelf: &Shelf, state: State, at: Timestamp) -> Verdic
 }
 
 fn is_restorable(etcd: &Etcd, shelf: &Shelf, state: State) -> bool {
-    let wish = Wish::Revision(etcd.states[state].revision);
-    shelf.restore(wish, None).is_ok_and(|restored| restored.state() == state)
+    let plan = plan::of_revision(&history::all(&shelf.list()), etcd.states[state].revision, None);
+    plan.is_ok_and(|plan| shelf.rebuild(&plan).last() == Some(&state))
 }
 
 #[test]
