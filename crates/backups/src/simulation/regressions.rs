@@ -315,3 +315,13 @@ fn an_advised_restore_that_was_copied_before_a_late_timeline_arrived_is_refused(
     let advised = run.services[0].advised_restore().unwrap();
     assert!(!run.stage.etcd.is_living(restore(advised).unwrap().state()), "{advised:?}");
 }
+
+#[test]
+fn a_restarted_service_may_report_a_missing_full_backup_as_a_lag_until_it_has_listed_the_store() {
+    let pass = |ticks, busy| Pass { ticks, busy };
+    let restored = [idle(10), Restore, busy(2), pass(45, 5), busy(20), pass(20, 1)];
+    let without_backup = [FillStores, busy(20), SetBack(4, 1), pass(45, 5), Days(9), idle(45), idle(10)];
+    let faults = [&restored[..], &without_backup, &[LengthenWindow, busy(20)]].concat();
+    let deployment = Deployment { keep: 3, window: Duration::from_hours(7 * 24), ..THREE_UNITS };
+    assert_true_with_timing(deployment, &faults, 2);
+}

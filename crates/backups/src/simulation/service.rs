@@ -38,6 +38,8 @@ pub struct Report {
     pub is_critical: bool,
     /// The log has caught up, whatever it lacks from before.
     pub is_current: bool,
+    /// The service has listed the store since its start.
+    pub has_listed: bool,
     pub trouble: Option<Trouble>,
     pub words: String,
 }
@@ -162,9 +164,10 @@ impl Service {
         let is_critical = report.is_critical;
         let words = report.trouble.clone().unwrap_or_default();
         let is_current = (report.log.starts_with("current") || report.log == "off") && self.spooled() < 2;
+        let has_listed = report.last_backup != "unknown";
         let service = BackupService { report: Some(report), ..BackupService::default() };
         let is_well = service.is_well(stage.wall(self.unit).as_secs());
-        Some(Report { is_well, is_current, is_critical, trouble: self.trouble.clone(), words })
+        Some(Report { is_well, is_current, has_listed, is_critical, trouble: self.trouble.clone(), words })
     }
 
     pub fn create_backup(&mut self, stage: &Stage, accepts_loss: bool) {

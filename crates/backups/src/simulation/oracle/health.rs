@@ -39,6 +39,8 @@ pub struct Troubles {
     only_lag_since: Option<Timestamp>,
     /// When the stores last had no room for a full backup.
     stores_full_at: Timestamp,
+    /// For each unit, whether its last report that knew the store said that there is no full backup.
+    said_none: Vec<bool>,
     /// For each unit, when it last had a reason to be critical.
     troubled_at: Vec<Timestamp>,
     /// For each unit, when it was last a member of an earlier cluster, or its service believed so.
@@ -48,7 +50,12 @@ pub struct Troubles {
 impl Troubles {
     pub fn new(units: usize) -> Troubles {
         let never = vec![Timestamp::ZERO; units];
-        Troubles { troubled_at: never.clone(), outdated_at: never, ..Troubles::default() }
+        Troubles {
+            said_none: vec![false; units],
+            troubled_at: never.clone(),
+            outdated_at: never,
+            ..Troubles::default()
+        }
     }
 
     pub fn note(&mut self, stage: &Stage, fault: Fault) {
@@ -115,6 +122,10 @@ impl Oracle {
                 continue;
             }
             let Some(report) = product::report(stage, service) else { continue };
+            if report.has_listed {
+                self.troubles.said_none[unit] =
+                    matches!(report.trouble, Some(Trouble::Critical(Critical::NoFullBackup(_))));
+            }
             if report.is_well {
                 self.check_green(stage, unit, service, lag);
             }
@@ -154,7 +165,12 @@ impl Oracle {
     fn check_red(&mut self, stage: &Stage, unit: usize, report: &Report, has_cause: bool) {
         let now = stage.now;
         let says_overdue = matches!(report.trouble, Some(Trouble::Critical(Critical::FullBackupOverdue(_))));
-        let says_none = matches!(report.trouble, Some(Trouble::Critical(Critical::NoFullBackup(_))));
+        // Until its first listing, a restarted service knows only the lag that the missing backup has caused.
+        let may_mean_none = matches!(
+            report.trouble,
+            Some(Trouble::Critical(Critical::NoFullBackup(_) | Critical::LogFarBehind(_)))
+        );
+        let says_none = may_mean_none && self.troubles.said_none[unit];
         let is_overdue = says_overdue && !has_recent_full(stage, &stage.shelves[stage.shelf_of(unit)]);
         let verdict = Verdict::of(has_cause || is_overdue || self.troubles.is_loss_open)
             .excuse(Excuse::ClockBelieved, self.clocks.is_believed(now))
