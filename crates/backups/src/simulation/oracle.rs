@@ -36,6 +36,8 @@ pub struct Oracle {
     troubles: Troubles,
     /// For how long all members and services have run beside a diverged member.
     detectable_for: Duration,
+    /// The unit that was last reported as diverged, until all services have run beside members that agree.
+    disputed_unit: Option<usize>,
     /// The cluster has been set back at some time.
     was_reverted: bool,
     /// For each store, how many backups operators have requested. Those need no running service.
@@ -50,6 +52,7 @@ impl Oracle {
             random: fastrand::Rng::with_seed(!scenario.timing),
             clocks: WrongClocks::default(),
             detectable_for: Duration::ZERO,
+            disputed_unit: None,
             was_reverted: false,
             requested_backups: vec![0; scenario.deployment.stores],
             troubles: Troubles::new(scenario.deployment.units),

@@ -325,3 +325,12 @@ fn a_restarted_service_may_report_a_missing_full_backup_as_a_lag_until_it_has_li
     let deployment = Deployment { keep: 3, window: Duration::from_hours(7 * 24), ..THREE_UNITS };
     assert_true_with_timing(deployment, &faults, 2);
 }
+
+/// The revert removes the first finding, and the unit's service never sees its member agree in between.
+#[test]
+fn a_dispute_that_has_never_ended_is_reported_again_after_ten_minutes() {
+    let first = [MissWrites(0, 4), idle(45), Cut(0), SetBack(2, 10), busy(10), Heal];
+    let second = [MissWrites(0, 3), Pass { ticks: 45, busy: 5 }, idle(300)];
+    let deployment = Deployment { stores: 3, keep: 1, window: Duration::ZERO, ..THREE_UNITS };
+    assert_true_with_timing(deployment, &[&first[..], &second].concat(), 1);
+}

@@ -66,6 +66,8 @@ pub enum Excuse {
     ClockBelieved,
     /// A clock was wrong lately, or has shown a time that is still to come. This excuses only alarms and refusals.
     ClockInDoubt,
+    /// A member has diverged again before its service saw it agree. The same dispute is compared every ten minutes.
+    SameDispute,
     /// The state is an old majority's, and the store had no backup of the recovered cluster at that time.
     RecoveryUnseen,
     /// The writes of that time were undone by a set-back, and the store does not have them.
