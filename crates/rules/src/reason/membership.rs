@@ -60,6 +60,10 @@ reasons! {
     NobodyToJoin
         Waiting: "Joining: no member has published its address yet",
         help: "If the status persists, check the other units' statuses.";
+    AwaitsAddress { remedy: Advice }
+        Waiting: "Joining: no member has published its address yet; {remedy}",
+        short: "Joining: no member has published its address yet",
+        help: "The named units may have the cluster's data. If the status persists, check that their machines are running.";
     AwaitsRestoredCluster { why: &'static str = "has not published its address yet", remedy: Advice }
         Waiting: "Joining: the restored cluster {why}; {remedy}",
         short: "Joining: the restored cluster {why}" | "Joining: the restored cluster is not available yet",

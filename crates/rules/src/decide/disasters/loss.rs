@@ -32,18 +32,23 @@ pub fn who_may_have_data(w: &World) -> Option<(UnitName, &'static str)> {
     let Some(expected) = &w.peers.expected else {
         return Some((w.unit.clone(), "Juju does not report which units exist"));
     };
-    expected.iter().filter(|unit| **unit != w.unit).find_map(|unit| {
-        let why = match w.peers.units.get(unit) {
-            None => "it has not joined the peer relation",
-            Some(peer) if peer.unread.is_some() => "its databag cannot be read",
-            Some(peer) if peer.record.lacks_usable_data() => return None,
-            // Juju shows what that unit has published only once it runs the next hook about it.
-            Some(_) if w.peers.cluster.bootstrap_unit.as_ref() == Some(unit) => "it has started the cluster",
-            Some(peer) if peer.record.was_member() => "it has reported that it is a member",
-            Some(_) => return None,
-        };
-        Some((unit.clone(), why))
-    })
+    let mut others = expected.iter().filter(|unit| **unit != w.unit);
+    others.find_map(|unit| Some((unit.clone(), why_may_have_data(w, unit)?)))
+}
+
+/// Why this other unit may have data, if it may.
+pub(crate) fn why_may_have_data(w: &World, unit: &UnitName) -> Option<&'static str> {
+    match w.peers.units.get(unit) {
+        None => Some("it has not joined the peer relation"),
+        Some(peer) if peer.unread.is_some() => Some("its databag cannot be read"),
+        Some(peer) if peer.record.lacks_usable_data() => None,
+        // Juju shows what that unit has published only once it runs the next hook about it.
+        Some(_) if w.peers.cluster.bootstrap_unit.as_ref() == Some(unit) => {
+            Some("it has started the cluster")
+        }
+        Some(peer) if peer.record.was_member() => Some("it has reported that it is a member"),
+        Some(_) => None,
+    }
 }
 
 /// The status when all data is lost.

@@ -24,6 +24,7 @@ use crate::decide::server::{addresses, fallback, ports, service, starting};
 use crate::decide::versions::{install, outdated, version_skew};
 use crate::decide::{Next, Waiting, advice, certificates, wording};
 use crate::reason::{DataReason, MembershipReason};
+use crate::remedy::Advice;
 use crate::step::{Removal, Step, StepKind};
 use crate::world::naming::{called, is_at_unit, name_and_address};
 use crate::world::orphans::may_retire;
@@ -170,7 +171,7 @@ fn join(w: &World) -> Next {
     }
     let members = match &w.etcd.membership {
         Membership::Confirmed(members) => members,
-        Membership::NobodyToAsk => return Next::done(MembershipReason::NobodyToJoin),
+        Membership::NobodyToAsk => return Next::done(nobody_to_join(w)),
         Membership::Unconfirmed { cause, .. } => {
             let reason = MembershipReason::Joining {
                 cause: advice::with_holders(w, wording::with_closed_ports(w, cause)),
@@ -190,6 +191,16 @@ fn join(w: &World) -> Next {
         Some(_) => with_another_etcd(w).unwrap_or_else(|| service::start_as_joiner(w, members)),
         None => storage::why_no_room_to_join(w).unwrap_or_else(|| apply(w, members, peer_url)),
     }
+}
+
+/// The address may never come, because the unit that has the data went down before it could publish it.
+fn nobody_to_join(w: &World) -> MembershipReason {
+    let holders = w.peers.existing().filter(|(unit, _)| loss::why_may_have_data(w, unit).is_some());
+    let remedies = Vec::from_iter(holders.map(|(unit, _)| advice::about_holder(w, unit)));
+    if remedies.is_empty() {
+        return MembershipReason::NobodyToJoin;
+    }
+    MembershipReason::AwaitsAddress { remedy: Advice::list(remedies) }
 }
 
 /// If the installed etcd cannot join these members: installs another one, or says what to do.

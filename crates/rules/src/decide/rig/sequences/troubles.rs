@@ -177,6 +177,19 @@ fn a_change_that_waits_for_a_joining_or_paused_machine_names_it() {
 }
 
 #[test]
+fn a_new_unit_names_the_machine_that_went_down_before_it_published_its_address() {
+    use Op::*;
+    assert_eq!(
+        play(1, &[SpoilOption(Some(Flaw::Exits)), Restore(0), Hook(0), SwitchOff(0), AddUnit]),
+        Ok(())
+    );
+    for (units, steps) in [1, 3].into_iter().flat_map(|units| (0..14).map(move |steps| (units, steps))) {
+        let ops = [vec![Restore(0)], vec![Advance(0); steps], vec![SwitchOff(0), AddUnit]].concat();
+        assert_eq!(play(units, &ops), Ok(()), "switched off after {steps} steps, {units} units");
+    }
+}
+
+#[test]
 fn a_departing_unit_names_the_machines_that_it_waits_for() {
     use Op::*;
     assert_eq!(play(3, &[LoseTheOthers(1), AddUnit, RecoverQuorum(1), RemoveUnit(1)]), Ok(()));
