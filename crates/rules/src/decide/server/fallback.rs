@@ -24,11 +24,11 @@ use etcd_charm_ports::etcd::{
 use etcd_charm_ports::paths::port_trust::MEMBER;
 
 use super::{addresses, blame, service};
-use crate::decide::{Next, certificates};
+use crate::decide::{Next, advice, certificates};
 use crate::reason::{OptionReason, Reason};
 use crate::relations::port_trust::{Anchor, generation};
 use crate::relations::refusal::Refusal;
-use crate::remedy::{Remedy, advise};
+use crate::remedy::{Advice, Remedy, advise};
 use crate::state::config_change::{ConfigChange, Outcome};
 use crate::state::recovery::Recovery;
 use crate::step::{Step, StepKind};
@@ -207,6 +207,16 @@ fn depends_on_port_trust(w: &World) -> bool {
 /// The change that this unit's etcd has rejected.
 pub(crate) fn own_refusal(w: &World) -> Option<&Refusal> {
     w.host.server.change.as_ref()?.refusal()
+}
+
+/// What holds up a new unit that keeps its first file because of another unit's refusal. That file may have the rejected
+/// value, and the refusal outlasts a correction of the option while that unit is down.
+pub(super) fn about_awaited_retry(w: &World) -> Option<Advice> {
+    let Refused { by, .. } = config_refused_elsewhere(w)?;
+    if w.own_record().was_member() || service::follows_options(w) {
+        return None;
+    }
+    Some(advise!("changed options wait for {by}: {}", advice::about_obstacle(w, by)))
 }
 
 /// The status of a member that does not follow the options because etcd has rejected them, here or on another unit.

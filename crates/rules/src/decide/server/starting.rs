@@ -5,6 +5,7 @@
 //! after changing something. systemd also knows how often it has exited and how long it has been up, so that
 //! not every hook waits for a server known to fail.
 
+use super::fallback;
 use crate::decide::members::divergence_remedy;
 use crate::decide::versions::goal;
 use crate::decide::{Next, Waiting, advice};
@@ -51,13 +52,17 @@ fn does_not_start(w: &World, words: &str) -> Reason {
         _ if w.host.fails_startup_check() => startup_check_remedy(w),
         // Its data is set aside only once the cluster that has removed it responds.
         _ if w.host.server.is_removed => advice::with_holders(w, advice::see_log(w)),
-        true => advise!("if etcd_settings is the cause, {}; {}", Remedy::CorrectOption, advice::see_log(w)),
-        false => advice::see_log(w).into(),
+        true => advise!("if etcd_settings is the cause, {}; {}", Remedy::CorrectOption, where_to_look(w)),
+        false => where_to_look(w),
     };
     Reason::Start(match goal::why_it_is_down(w) {
         None => StartReason::Failing { words, remedy },
         Some(why) => StartReason::FailingAfterUpgrade { words, why, remedy },
     })
+}
+
+fn where_to_look(w: &World) -> Advice {
+    Advice::list([advice::see_log(w).into()].into_iter().chain(fallback::about_awaited_retry(w)))
 }
 
 /// What to do while the startup check keeps this unit's server from starting.
@@ -79,7 +84,7 @@ pub(crate) fn wait(w: &World, says: &str) -> Next {
         return Next::Wait(Waiting::Start(told));
     }
     let minutes = w.host.server.lifetime.up_s / 60;
-    Next::done(StartReason::Silent { minutes, says: told, remedy: advice::see_log(w).into() })
+    Next::done(StartReason::Silent { minutes, says: told, remedy: where_to_look(w) })
 }
 
 #[cfg(test)]

@@ -290,3 +290,12 @@ fn the_last_hook_of_a_departing_unit_rolls_back_a_setting_that_isolates_it() {
     let removed = [Advance(0), Advance(1), RemoveUnit(0), Advance(1)];
     assert_eq!(play(1, &[joining, removed].concat()), Ok(()));
 }
+
+#[test]
+fn a_new_unit_names_the_machine_whose_refusal_holds_up_the_corrected_option() {
+    use Op::*;
+    for flaw in [Flaw::Exits, Flaw::Isolates] {
+        let ops = [SpoilOption(Some(flaw)), Hook(0), Hook(0), SwitchOff(0), AddUnit, RecoverQuorum(1)];
+        assert_eq!(play(2, &ops), Ok(()), "{flaw:?}");
+    }
+}
