@@ -185,6 +185,9 @@ impl HookLoop {
         self.repeats = if self.last_step.as_ref() == Some(step) { self.repeats + 1 } else { 1 };
         self.last_step = Some(step.clone());
         self.attempts.done.insert(step.kind());
+        if let Some(warning) = withdrawn_warning(step.kind()) {
+            self.attempts.done.remove(&warning);
+        }
         self.wait = None;
         self.last_sleep = None;
         if step.is_bookkeeping() {
@@ -249,5 +252,14 @@ impl HookLoop {
 
 #[cfg(test)]
 pub(crate) mod bugs;
+/// The warning that a step removes from etcd. Another rejection in the same run has to give it again.
+fn withdrawn_warning(step: StepKind) -> Option<StepKind> {
+    match step {
+        StepKind::EndChange => Some(StepKind::WarnOfConfig),
+        StepKind::ForgetRefusedUpgrade => Some(StepKind::WarnOfRelease),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests;

@@ -299,3 +299,13 @@ fn a_new_unit_names_the_machine_whose_refusal_holds_up_the_corrected_option() {
         assert_eq!(play(2, &ops), Ok(()), "{flaw:?}");
     }
 }
+
+/// The upgrade reopens the trial, which withdraws the first warning.
+#[test]
+fn a_second_rejection_in_one_hook_warns_the_others_again() {
+    use Op::*;
+    assert_eq!(
+        play(4, &[SpoilOption(Some(Flaw::Exits)), Advance(0), RollOut, Advance(1), Reboot(0)]),
+        Ok(())
+    );
+}
