@@ -30,7 +30,7 @@ impl Model {
                 let step = pause_plan::restart(&w).ok()?;
                 self.units.get_mut(&number)?.told = None;
                 // The status says why it has failed.
-                let _ = perform(self, number, &step, &w);
+                self.with_requested_restart(number, |model| drop(perform(model, number, &step, &w)));
             }
         }
         self.look_as_a_hook(number);

@@ -75,6 +75,13 @@ impl Model {
         was_bad
     }
 
+    /// Runs the operator's restart of a member. If that member is on trial, the trial goes on.
+    pub fn with_requested_restart(&mut self, number: Machine, restart: impl FnOnce(&mut Model)) {
+        let own = self.trials.first.take_if(|(first, _)| *first == number);
+        restart(self);
+        self.trials.first = self.trials.first.or(own);
+    }
+
     /// Fixes what keeps a patch from starting, and runs the action `retry-change`.
     pub fn retry_change(&mut self, number: Machine) -> bool {
         let Some(rejected) = self.look(number).and_then(|w| retry::plan(&w).ok()) else { return false };
@@ -308,4 +315,11 @@ fn a_second_rejection_in_one_hook_warns_the_others_again() {
         play(4, &[SpoilOption(Some(Flaw::Exits)), Advance(0), RollOut, Advance(1), Reboot(0)]),
         Ok(())
     );
+}
+
+#[test]
+fn the_operator_may_restart_a_member_that_is_on_trial() {
+    use Op::*;
+    let restart = Ask(0, super::deed::Pausing::Restart);
+    assert_eq!(play(1, &[SpoilOption(Some(Flaw::Isolates)), SlowDown(0), Hook(0), restart]), Ok(()));
 }
