@@ -78,7 +78,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             assert!(stops_no_writes || model.servers.down_beside(number) == 0, "two members restart at once");
             check_turn(model, number, w)?;
             model.before_stop(number, w)?;
-            model.watch_restart(number);
+            model.watch_restart(number, w);
             model.servers.stop(number);
             start(model, number)
                 .and_then(|()| await_service(model, number))

@@ -14,6 +14,8 @@ pub(super) enum Excuse {
     LockedOutOfTrial,
     /// A machine went down between a rollback and the end of that hook, and its warning and lock have expired.
     RollbackUnpublished,
+    /// A restore or a recovery has replaced the cluster before a member's rejection of an option was published.
+    TrialInReplacedCluster,
     /// A restore has warned that it cannot fence the old cluster.
     UnfencedRestore,
     /// Members that a recovery has given up may serve until their next hook.

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::excuses::Excuse;
-use super::model::{Life, Model, Unit};
-use super::raft::{Disk, Machine};
+use super::model::{Life, Model, Unit, name};
+use super::raft::{Disk, Line, Machine};
 use super::{Op, explore, play};
 use crate::decide::server::retry;
 use crate::relations::cluster::UnitRecord;
@@ -31,6 +31,8 @@ pub(crate) enum Flaw {
 pub(super) struct Trials {
     /// The member that the charm has restarted on a bad value, and that value.
     first: Option<(Machine, u64)>,
+    /// The history in which that member was restarted.
+    line: Option<Line>,
     /// The units that got a bad value while they had no working configuration to return to.
     excused: BTreeSet<Machine>,
 }
@@ -111,16 +113,25 @@ impl Model {
     }
 
     /// Sees that the charm is about to restart this unit's server.
-    pub fn watch_restart(&mut self, number: Machine) {
+    pub fn watch_restart(&mut self, number: Machine, w: &World) {
         let Some(value) = self.units[&number].heartbeat_ms().filter(|value| is_bad(*value)) else { return };
+        let line = self.servers.disk(number).map(|disk| disk.line);
         let counts = |(unit, tried): &(Machine, u64)| {
             let stays = self.units.get(unit).is_some_and(|unit| unit.life == Life::Stays);
             stays && *tried == value && value == self.heartbeat_ms
         };
         if let Some((first, _)) = self.trials.first.filter(counts) {
-            self.fault = Some(format!("etcd/{number} is restarted on what etcd/{first} has rejected"));
+            // The warning and the restart lock do not outlast a restore or a recovery, so only a databag can tell.
+            let peer = w.peers.units.get(&name(first));
+            let is_known = first == number || peer.is_some_and(|peer| peer.record.refused_config.is_some());
+            if line != self.trials.line && !is_known {
+                Excuse::TrialInReplacedCluster.grant();
+            } else {
+                self.fault = Some(format!("etcd/{number} is restarted on what etcd/{first} has rejected"));
+            }
         }
         self.trials.first = Some((number, value));
+        self.trials.line = line;
     }
 
     /// Sees that the warning or the lock of a unit that is down has expired. Its member will return healthy, and only
@@ -322,4 +333,12 @@ fn the_operator_may_restart_a_member_that_is_on_trial() {
     use Op::*;
     let restart = Ask(0, super::deed::Pausing::Restart);
     assert_eq!(play(1, &[SpoilOption(Some(Flaw::Isolates)), SlowDown(0), Hook(0), restart]), Ok(()));
+}
+
+#[test]
+fn a_restored_or_recovered_cluster_tries_an_option_whose_rejection_was_never_published() {
+    use Op::*;
+    let lost = [SpoilOption(Some(Flaw::Exits)), Advance(0), Advance(0), LoseTheOthers(1), SwitchOff(1)];
+    assert_eq!(play(3, &lost), Ok(()));
+    assert_eq!(play(5, &[SpoilOption(Some(Flaw::Isolates)), Advance(4), Advance(4), Restore(0)]), Ok(()));
 }
