@@ -210,3 +210,69 @@ pub async fn next_users(store: &Store, source: &Source, target: Target, plan: &P
     let next = history.full_after(plan.full.id)?;
     listing::manifest(store, &source.name, next).await.ok()?.ok()?.users
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use etcd_charm_ports::etcd::{Change, Recorded, Revision};
+    use etcd_charm_rules::world::backups::Location;
+    use prost::Message as _;
+
+    use super::*;
+    use crate::catalog::Timeline;
+    use crate::catalog::tests::{continuing, id, point, source, timeline};
+    use crate::format::codec::Keys;
+    use crate::format::segment::Open;
+
+    /// Writes one segment from revision 6 on, in which each revision puts one of these values.
+    fn record(store: &Path, timeline: &mut Timeline, values: &[u8]) {
+        let lease_ttl_s = timeline.id.number.into();
+        let mut revisions = (6..).zip(values).map(|(number, value)| {
+            let change = Change { key: b"key".to_vec(), value: Some(vec![*value]), lease: 7, lease_ttl_s };
+            let changes = Revision { changes: vec![change], ..Revision::default() }.encode_to_vec();
+            let at = point(number + lease_ttl_s).at;
+            Open::new(Recorded { number, fingerprint: u64::from(*value), changes }, at, at)
+        });
+        let mut open = revisions.next().unwrap();
+        revisions.for_each(|next| assert!(open.append(next).is_none()));
+        let (segment, object) = open.close(timeline.id, &[]).unwrap();
+        let path = store.join("etcd-1").join(segment.object());
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, object).unwrap();
+        timeline.segments.push(segment);
+    }
+
+    #[tokio::test]
+    async fn two_recordings_of_a_revision_are_compared_by_their_keys_and_values() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut earlier = timeline(id(1), &[5], &[]);
+        let mut later = continuing(5, timeline(id(2), &[], &[]));
+        record(directory.path(), &mut earlier, b"abc");
+        record(directory.path(), &mut later, b"abXY");
+        let lost_object = directory.path().join("etcd-1").join(earlier.segments[0].object());
+        let source = source([earlier, later]);
+
+        let location = Location::Directory(directory.path().display().to_string());
+        let store = Store::open(&location, &Default::default()).unwrap();
+        let scratch = tempfile::tempdir().unwrap();
+        let keys = Keys::default();
+        let reader =
+            Reader { store: &store, keys: &keys, scratch_dir: scratch.path(), progress: store.progress() };
+        let refusal = async |until| {
+            let target = Target { until, backup: Some(point(5)) };
+            let choice = plan(reader, &source, target, None).await.unwrap();
+            refuse_ambiguous(reader, &source, target, &choice.plan).await.err().map(|error| error.to_string())
+        };
+        for until in [Until::Revision(7), Until::Revision(9), Until::End] {
+            assert_eq!(refusal(until).await, None, "{until:?}");
+        }
+        let told = refusal(Until::Revision(8)).await.unwrap();
+        assert!(
+            told.contains("specify time= instead; for a day after a revert, the health action"),
+            "{told}"
+        );
+        std::fs::remove_file(lost_object).unwrap();
+        assert_eq!(refusal(Until::Revision(8)).await, None, "the timelines are not known to differ");
+    }
+}
