@@ -15,7 +15,7 @@ use etcd_charm_rules::decide::access::grants;
 use etcd_charm_rules::decide::backups::verdict;
 use etcd_charm_rules::decide::reports::last_status::LastStatus;
 use etcd_charm_rules::decide::reports::status;
-use etcd_charm_rules::decide::{self, Next};
+use etcd_charm_rules::decide::{self, Next, Waiting};
 use etcd_charm_rules::event::Event;
 use etcd_charm_rules::hook_loop::{Directive, HookLoop, Sleep};
 use etcd_charm_rules::reason::Reason;
@@ -24,7 +24,7 @@ use etcd_charm_rules::step::Step;
 use etcd_charm_rules::world::World;
 
 use crate::act::{self, StepError};
-use crate::observe::{self, Observation, Scope};
+use crate::observe::{self, Observation, RollCall, Scope};
 use crate::publish::{self, Published};
 
 /// After this time the operator is told which step is taking so long.
@@ -111,7 +111,12 @@ async fn settle(context: &Context, event: &Event, tools: &Tools) -> Result<(Obse
             facts = read_juju().await?;
             continue;
         }
-        let next = decide::next(&world);
+        let next = match decide::next(&world) {
+            Next::Wait(Waiting::Members(reason)) if is_lasting_outage(&reason, &world, &roll_call).await => {
+                Next::Done(reason)
+            }
+            next => next,
+        };
         // Steps come first: they may finish what the killed run was doing under its lock.
         if !matches!(next, Next::Do(_)) {
             act::give_back_left_lock(&world).await;
@@ -137,6 +142,19 @@ async fn settle(context: &Context, event: &Event, tools: &Tools) -> Result<(Obse
             }
         }
     }
+}
+
+/// A hook waits for unhealthy members so that a short fault does not change the status. A check that only repeats the
+/// status need not hold the machine's lock for members that are lost.
+async fn is_lasting_outage(reason: &Reason, world: &World, roll_call: &RollCall) -> bool {
+    let is_check = matches!(world.event, Event::UpdateStatus | Event::Action(_));
+    let was_reported = last_status::exists() && !last_status::read().is_cluster_healthy;
+    let is_about_members = world.members().is_none() || world.etcd.alarms.known().is_some();
+    is_check
+        && was_reported
+        && reason.is_unhealthy()
+        && is_about_members
+        && roll_call.explains(&world.etcd).await
 }
 
 async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), StepError> {

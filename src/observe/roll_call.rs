@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use etcd_charm_ports::etcd::{self, Member, PORT_TIMEOUT, PROMPT_RESPONSE, Presence};
 use etcd_charm_rules::world::contact::{Contact, Target};
 use etcd_charm_rules::world::quorum::quorum;
-use etcd_charm_rules::world::{Etcd, Host};
+use etcd_charm_rules::world::{Etcd, Health, Host, Membership};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::watch;
@@ -77,7 +77,7 @@ impl RollCall {
     }
 
     /// Whether the member with this client URL is lost. This waits for the attempt at its ports to end.
-    pub async fn is_lost(&self, client_url: &str) -> bool {
+    async fn is_lost(&self, client_url: &str) -> bool {
         match self.attempt_at(client_url) {
             Some(attempt) => attempt.outcome().await.is_some(),
             None => false,
@@ -138,6 +138,24 @@ impl RollCall {
             pending().await
         };
         first_of(contact(target, shown), lost).await
+    }
+
+    /// Whether lost members explain all that is wrong with the members: too many are lost for a quorum, or there is a
+    /// quorum and every other member is a healthy voter.
+    pub async fn explains(&self, etcd: &Etcd) -> bool {
+        let is_lost = async |member: &Member| match member.client_urls.first() {
+            Some(url) => self.is_lost(url).await,
+            None => false,
+        };
+        let Membership::Confirmed(members) = &etcd.membership else {
+            let voters = voters(etcd.membership.last_known());
+            let left = join_all(voters.iter().copied().map(is_lost)).await.into_iter().filter(|lost| !lost);
+            return !voters.is_empty() && left.count() < quorum(voters.len());
+        };
+        let is_well =
+            |member: &&Member| !member.learner && etcd.health.get(&member.id) == Some(&Health::Healthy);
+        let troubled = members.iter().filter(|member| !is_well(member));
+        !join_all(troubled.map(is_lost)).await.contains(&false)
     }
 
     /// Whether a majority of the voters accepts connections, so that an election can succeed. That is assumed if the
@@ -201,6 +219,11 @@ mod tests {
         (members, roll_call)
     }
 
+    fn without_quorum(members: &[Member]) -> Etcd {
+        let membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: members.to_vec() };
+        Etcd { membership, ..settled(0, members).etcd }
+    }
+
     async fn slow_request() {
         sleep(PORT_TIMEOUT + PROMPT_RESPONSE).await;
     }
@@ -215,7 +238,13 @@ mod tests {
             roll_call.unless_lost(&second, pending::<()>()),
         );
         assert_eq!(outcomes, (Some(()), Some(()), None));
-        assert!(roll_call.may_elect(&settled(0, &members).etcd).await);
+        let mut etcd = settled(0, &members).etcd;
+        assert!(roll_call.may_elect(&etcd).await);
+        for (member, is_explained) in [(&members[2], true), (&members[1], false)] {
+            etcd.health.insert(member.id, Health::Unhealthy("unreachable".into()));
+            assert_eq!(roll_call.explains(&etcd).await, is_explained);
+        }
+        assert!(!roll_call.explains(&without_quorum(&members)).await);
     }
 
     #[tokio::test]
@@ -225,6 +254,7 @@ mod tests {
         let (members, roll_call) = begun([[&first, &first], [&second, &second]]);
         assert_eq!(roll_call.unless_quorum_is_lost(&members, pending::<()>()).await, None);
         assert!(started.elapsed() >= PORT_TIMEOUT);
+        assert!(roll_call.explains(&without_quorum(&members)).await);
         assert!(!roll_call.may_elect(&settled(0, &members).etcd).await);
     }
 

@@ -40,22 +40,11 @@ async fn look_without_juju(first: Local) -> Result<Local> {
 /// Waits for an election and for slow members, and returns the [`reads`]. `None`: more time would change nothing.
 async fn give_time(look: &Local) -> Option<Vec<(MemberId, bool)>> {
     let may_change = match &look.etcd.membership {
-        Membership::Confirmed(members) => {
-            let settled = join_all(members.iter().map(|member| is_healthy_or_lost(member, look))).await;
-            settled.contains(&false) || !look.etcd.has_no_alarms()
-        }
+        Membership::Confirmed(_) => !look.etcd.has_no_alarms() || !look.roll_call.explains(&look.etcd).await,
         Membership::Unconfirmed { .. } => cluster::await_election(look).await,
         Membership::NobodyToAsk => true,
     };
     if may_change { Some(reads(look).await) } else { None }
-}
-
-async fn is_healthy_or_lost(member: &Member, look: &Local) -> bool {
-    if look.etcd.health.get(&member.id) == Some(&Health::Healthy) {
-        return !member.learner;
-    }
-    let Some(url) = member.client_urls.first() else { return false };
-    look.roll_call.is_lost(url).await
 }
 
 /// Whether each voter that follows the raft leader serves a read. It gets more time to catch up than in a hook.
