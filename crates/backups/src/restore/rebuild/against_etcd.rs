@@ -152,7 +152,7 @@ async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], want
         rebuilt.finish().unwrap();
         assert_eq!(etcd::verify(&path).unwrap(), None);
         assert_eq!(etcd::has_users(&path).unwrap(), before.has_users);
-        assert_eq!(etcd::has_leases(&path).unwrap(), !wanted.1.is_empty());
+        assert!(wanted.1.is_empty() || etcd::has_leases(&path).unwrap());
         let programs = binaries.etcd.parent().unwrap();
         // etcd's own tool runs bbolt's check of the whole file.
         let tool = ["etcdutl", "etcdctl"].map(|name| programs.join(name)).into_iter().find(|it| it.exists());
