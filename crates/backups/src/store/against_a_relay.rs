@@ -219,16 +219,27 @@ async fn a_refused_listing_needs_the_operator_unless_the_store_is_busy_or_the_cl
         ("403 Forbidden", "UserSuspended", true),
         ("401 Unauthorized", "Unheard", true),
         ("400 Bad Request", "ExpiredToken", true),
-        ("400 Bad Request", "AuthorizationHeaderMalformed", true),
-        ("301 Moved Permanently", "PermanentRedirect", true),
         ("404 Not Found", "NoSuchBucket", true),
         ("403 Forbidden", "RequestTimeTooSkewed", false),
-        ("307 Temporary Redirect", "TemporaryRedirect", false),
         ("400 Bad Request", "RequestTimeout", false),
         ("503 Service Unavailable", "SlowDown", false),
     ] {
         let error = failing(status, code).await.children("").await.unwrap_err();
         assert_eq!(denies_access(&error), is_lasting, "{status} {code}");
+    }
+}
+
+#[tokio::test]
+async fn a_bucket_in_another_region_needs_the_operator() {
+    for (status, code) in [
+        ("400 Bad Request", "AuthorizationHeaderMalformed"),
+        ("400 Bad Request", "IllegalLocationConstraintException"),
+        ("301 Moved Permanently", "PermanentRedirect"),
+        ("307 Temporary Redirect", "TemporaryRedirect"),
+    ] {
+        let error = failing(status, code).await.children("").await.unwrap_err();
+        assert!(denies_access(&error), "{code}");
+        assert!(format!("{error:#}").contains("correct the integrator's region"), "{error:#}");
     }
 }
 

@@ -11,8 +11,14 @@ use super::{CallFailed, NO_STORE, NoDirectory, StoreFull, TimedOut};
 const WRONG_CREDENTIALS: [&str; 5] =
     ["InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken", "AuthenticationFailed"];
 
-/// The codes with which Amazon S3 answers a request for another region.
-const WRONG_REGION: [&str; 2] = ["AuthorizationHeaderMalformed", "PermanentRedirect"];
+/// The codes with which Amazon S3 answers a request for another region. The redirect is temporary for a bucket that is
+/// less than a day old, and the last code is for the regions that an account has to enable.
+const WRONG_REGION: [&str; 4] = [
+    "AuthorizationHeaderMalformed",
+    "PermanentRedirect",
+    "TemporaryRedirect",
+    "IllegalLocationConstraintException",
+];
 
 /// How S3 and Azure say that this machine's clock is wrong. Azure has no code for that, only a detail.
 const WRONG_CLOCK: [&str; 2] = ["RequestTimeTooSkewed", "Request date header too"];

@@ -20,6 +20,7 @@ const WRONG_KEYS: Phrase = Phrase::new(
 const ADVICE: Advice = Advice {
     known: &[
         ("AuthorizationHeaderMalformed", WRONG_REGION),
+        ("IllegalLocationConstraintException", WRONG_REGION),
         (
             "NoSuchBucket",
             Phrase::new("create the bucket, or correct the integrator's bucket", "correct the bucket's name"),
