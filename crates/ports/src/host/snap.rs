@@ -283,6 +283,8 @@ fn refusal(name: &str, message: String) -> SnapError {
     let says = |parts: &[&str]| parts.iter().any(|part| message.contains(part));
     if says(&[
         "change in progress",
+        "changes in progress",
+        "no other changes allowed",
         "too early for operation",
         "cannot communicate with server",
         "daemon is stopping",

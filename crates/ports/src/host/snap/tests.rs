@@ -133,6 +133,8 @@ fn errors_are_distinguished_by_their_messages() {
         ("channel", "snap \"etcd\" not found"),
         ("absent", "snap \"etcd\" is not installed"),
         ("busy", "snap \"etcd\" has \"refresh-snap\" change in progress"),
+        ("busy", "snap \"etcd\" has changes in progress"),
+        ("busy", "snapd downgrade in progress, no other changes allowed until this is done"),
         ("busy", "too early for operation, device not yet seeded or device model not acknowledged"),
         (
             "busy",
