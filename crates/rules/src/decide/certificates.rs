@@ -107,7 +107,11 @@ pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
         if w.is_outdated() { None } else { ca_rotation::pending(w).and_then(InstalledCertificates::of) };
     let own = successors.as_ref().or(w.host.tls.certificates.as_ref())?;
     let days = own.days_left(w.now_s, |one| one.is_overdue(w.now_s))?;
-    let within = if days < 1 { "a day".to_owned() } else { format!("{} days", days + 1) };
+    let when = match days {
+        ..0 => "have expired".to_owned(),
+        0 => "expire within a day".to_owned(),
+        _ => format!("expire within {} days", days + 1),
+    };
     let (authority, application) = (w.authority.signer().to_owned(), w.unit.application());
     let remedy = if w.is_outdated() {
         "upgrade etcd to 3.4 now (set channel to each minor version in turn); the charm can request new \
@@ -120,7 +124,7 @@ pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
             "make it issue new certificates, or run juju config {application} certificate_authority=internal"
         )
     };
-    (days < CERTIFICATE_LAST_DAYS).then(|| CertificateReason::NotRenewed { within, authority, remedy }.into())
+    (days < CERTIFICATE_LAST_DAYS).then(|| CertificateReason::NotRenewed { when, authority, remedy }.into())
 }
 
 /// The related authority, if it is in use and cannot be read.

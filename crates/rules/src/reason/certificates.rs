@@ -40,13 +40,13 @@ reasons! {
         short: "Requesting TLS certificates for a new address",
         help: "The machine has a new address. Other members can use that address once the certificate includes it.";
     NotRenewed {
-        within: String = "7 days",
+        when: String = "expire within 7 days",
         authority: String = "vault",
         remedy: String = "make it issue new certificates, or run juju config etcd certificate_authority=internal"
     }
-        Blocked: "Certificates expire within {within} and {authority} has not renewed them: {remedy}",
-        short: "Certificates expire within {within} and {authority} has not renewed them"
-            | "Certificates expire within {within} and were not renewed",
+        Blocked: "Certificates {when} and {authority} has not renewed them: {remedy}",
+        short: "Certificates {when} and {authority} has not renewed them"
+            | "Certificates {when} and were not renewed",
         help: "etcd is still serving, but clients and other members will reject this unit once its certificates \
             expire. Either the certificate provider has not responded to the renewal request, or its own CA \
             certificate is about to expire. [Renew the certificates](../how-to/certificates.md#renewal).";

@@ -93,9 +93,9 @@ reasons! {
         short: "the added space of {id} is unused",
         help: "The storage was enlarged, but `resize2fs` failed, as it does in most containers. Fix the cause, or \
             grow the file system from the container's host.";
-    Expiring { days: i64 = "12" }
-        Active: "certificates expire in {days} days: check why their provider has not renewed them or its CA",
-        short: "certificates expire in {days} days",
+    Expiring { when: String = "expire in 12 days" }
+        Active: "certificates {when}: check why their provider has not renewed them or its CA",
+        short: "certificates {when}",
         next: "check the certificate provider",
         help: "Check the certificate provider, or [switch to another \
             CA](../how-to/certificates.md#switch-to-another-ca).";

@@ -192,7 +192,8 @@ pub fn crashing(host: &Host) -> Option<Warning> {
 fn ending(host: &Host, now_s: u64) -> Option<Warning> {
     let own = host.tls.certificates.as_ref()?;
     let days = own.days_left(now_s, |one| one.role.is_ca() || one.is_overdue(now_s))?;
-    (days < CERTIFICATE_WARNING_DAYS).then_some(Warning::Expiring { days })
+    let when = if days < 0 { "have expired".to_owned() } else { format!("expire in {days} days") };
+    (days < CERTIFICATE_WARNING_DAYS).then_some(Warning::Expiring { when })
 }
 
 /// Whether the regular check has to inspect the certificates: they expire soon, or they are due and this unit
@@ -211,7 +212,8 @@ pub(crate) fn certificates_need_a_look(host: &Host, now_s: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
+    use crate::decide::rig::worlds::{set_lifetime, settled, three};
+    use crate::world::lifetimes::Role;
 
     #[test]
     fn near_the_quota_a_fragmented_file_is_defragmented_without_delaying_clients() {
@@ -237,5 +239,15 @@ mod tests {
         let minor = NEWEST_TESTED.next();
         assert_eq!(running(NEWEST_TESTED), []);
         assert_eq!(running(minor), [Warning::Untested { minor }]);
+    }
+
+    #[test]
+    fn an_expired_certificate_has_no_days_left() {
+        let mut w = settled(0, &three());
+        set_lifetime(&mut w, Role::Ca, -900 * 86_400..-193 * 86_400);
+        let warning = ending(&w.host, w.now_s).unwrap().to_string();
+        assert!(warning.starts_with("certificates have expired: "), "{warning}");
+        let status = certificates::not_renewed(&w).unwrap().to_string();
+        assert!(status.starts_with("Certificates have expired and "), "{status}");
     }
 }
