@@ -310,7 +310,8 @@ fn an_impossible_channel_is_answered_with_the_next_possible_one() {
     assert_eq!([told("3.4/edge"), told("latest/stable")], ["active Healthy with 3 known peers"; 2]);
     assert_eq!(told("3.6/stable"), "blocked channel 3.6/stable skips 3.5: set channel=3.5/stable first");
     let from_file = "blocked channel 3.5/stable: etcd comes from the attached resource: attach another snap \
-        and run upgrade on the leader, or set channel=3.4/stable";
+        and run upgrade on the leader, or set channel=3.4/stable; to return to the snap store, attach an empty file and \
+        replace the units one at a time";
     assert_eq!(told("3.5"), from_file);
     let down = "blocked channel 3.3/stable is older than the installed 3.4, and etcd cannot be downgraded: set channel=3.4/stable";
     assert_eq!(told("3.3/stable"), down);

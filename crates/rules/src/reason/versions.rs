@@ -3,7 +3,7 @@
 use etcd_charm_ports::etcd::{Channel, Minor, Version};
 use etcd_charm_ports::juju::UnitName;
 
-use super::phrases::AGAIN;
+use super::phrases::{AGAIN, BACK_TO_STORE};
 use super::table::reasons;
 use crate::remedy::Advice;
 
@@ -92,11 +92,12 @@ reasons! {
         stay: Channel = "3.4/stable"
     }
         Blocked: "channel {channel}: etcd comes from the attached resource: attach another snap and {how}, \
-            or set channel={stay}",
+            or set channel={stay}; {BACK_TO_STORE}",
         short: "channel {channel}: etcd comes from the attached resource",
         next: "attach another snap, or set channel={stay}",
         help: "An attached snap takes precedence over the snap store. [Upgrade with the attached \
-            snap](../how-to/upgrade-etcd.md#with-the-snap), or set the channel given in the status.";
+            snap](../how-to/upgrade-etcd.md#with-the-snap), or set the channel given in the status. Only a new unit \
+            can [return to the snap store](../how-to/upgrade-etcd.md#with-the-snap).";
     AttachedSkips { name: String = "the attached snap (etcd 3.6.16)", next: Minor = "3.5" }
         Blocked: "{name} skips {next}: attach etcd {next}, then run the upgrade action on the leader",
         short: "{name} skips {next}",

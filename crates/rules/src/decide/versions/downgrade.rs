@@ -145,7 +145,8 @@ mod tests {
             Reading::Known(Some(Installed { revision: "x1".into(), version: "3.7.3".into() }));
         prepare(&mut w, "3.6");
         let told = "blocked channel 3.6/stable: etcd comes from the attached resource: attach another snap \
-            and run install on one unit at a time, or set channel=3.7/stable";
+            and run install on one unit at a time, or set channel=3.7/stable; to return to the snap store, attach an empty file and \
+            replace the units one at a time";
         assert_eq!(done(next(&w)).to_string(), told);
     }
 
