@@ -319,7 +319,7 @@ package-client-credentials:
   description: |
     Package the credentials that an external client needs (a key, a certificate, the CA, and a README with commands to
     copy) as /home/ubuntu/etcd_credentials.tar.gz, readable only by its owner. The action first removes the previous
-    archive, so a failure leaves none.
+    archive, so a failure leaves none. The older name, etcd_client_credentials.tar.gz, is a link to the archive.
   params:
     name:
       type: string

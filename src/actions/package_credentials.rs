@@ -24,6 +24,8 @@ use super::report::{Report, Results, hand_out};
 
 /// The earlier charm's path: `juju scp etcd/0:etcd_credentials.tar.gz .` finds it.
 const ARCHIVE: &str = "/home/ubuntu/etcd_credentials.tar.gz";
+/// The path that older instructions copy. It is only a link, so that removing [`ARCHIVE`] leaves no key.
+const OLD_NAME: &str = "/home/ubuntu/etcd_client_credentials.tar.gz";
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -43,7 +45,10 @@ impl Default for Parameters {
 /// Comes before anything that can fail. `juju run` exits with 0 after a failed action, so a script would otherwise hand
 /// out the previous archive, with somebody else's key.
 pub(super) fn remove_previous_archive() -> Result<()> {
-    files::remove_if_exists(ARCHIVE).with_context(|| format!("cannot remove the previous {ARCHIVE}"))
+    for path in [ARCHIVE, OLD_NAME] {
+        files::remove_if_exists(path).with_context(|| format!("cannot remove the previous {path}"))?;
+    }
+    Ok(())
 }
 
 pub(super) async fn run(call: Call<'_>, observed: Observed, given: &Parameters) -> Result<Report> {
@@ -103,6 +108,9 @@ async fn package(world: &World, given: &Parameters, tools: &Tools) -> Result<Rep
     ])
     .context("cannot package the client credentials")?;
     hand_out(ARCHIVE, &packed)?;
+    if let Err(error) = std::os::unix::fs::symlink(ARCHIVE, OLD_NAME) {
+        tracing::warn!(%error, path = OLD_NAME, "cannot link the archive's older name");
+    }
     let holder = if given.name.is_empty() { Holder::Shared } else { Holder::Person };
     let end = ca_schedule::packed_until(world, &pair.certificate, holder);
     let mut results = Results::from([

@@ -156,4 +156,9 @@ pub fn credentials_are_packed_privately_and_work(model: &Model) {
     assert!(used.contains("etcd0"), "{used}");
     let differences = "cd creds && diff --exclude etcd_credentials --exclude run.sh . etcd_credentials";
     assert_eq!(model.shell("etcd/0", differences), "", "the Python charm's folder has the same files");
+    let old_name = "/home/ubuntu/etcd_client_credentials.tar.gz";
+    assert_eq!(
+        model.shell("etcd/0", &format!("readlink -e {old_name}")),
+        "/home/ubuntu/etcd_credentials.tar.gz\n"
+    );
 }
