@@ -5,13 +5,13 @@ use std::os::unix::fs::MetadataExt as _;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_ports::etcd::Transport;
-use etcd_charm_ports::host::files;
+use etcd_charm_ports::host::{IfRefused, files};
 use etcd_charm_rules::decide::reports::cis::{self, DataDirectory, DataOwner};
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::why_silent;
-use super::report::{HOME, Report, Results, hand_out};
+use super::report::{HOME, Report, Results, copy_warning, hand_out};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -44,13 +44,14 @@ pub(super) fn run(world: &World, given: &Parameters) -> Result<Report> {
     let summary = cis::summary(&checks);
     let lines: Vec<String> = checks.iter().map(cis::Check::line).collect();
     let path = format!("{HOME}/cis-benchmark.txt");
-    hand_out(&path, format!("{}\n\n{summary}", lines.join("\n")).as_bytes())?;
+    hand_out(&path, format!("{}\n\n{summary}", lines.join("\n")).as_bytes(), IfRefused::Continue)?;
     let mut results = Results::from([
         ("checks".to_owned(), lines.join("\n")),
         ("cmd".to_owned(), format!("juju run {} cis-benchmark", world.unit)),
         ("report".to_owned(), format!("juju scp {}:{path} .", world.unit)),
         ("summary".to_owned(), summary),
     ]);
+    results.extend(copy_warning(&world.unit, path.as_ref()));
     if given.apply != Apply::None || !given.config.is_empty() || !given.release.is_empty() {
         let note =
             "the apply, config and release parameters have no effect: nothing was changed or downloaded";

@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_backups::snapshot::archive;
 use etcd_charm_ports::digest::{hex, sha256};
-use etcd_charm_ports::host::{self, disk, files, record};
+use etcd_charm_ports::host::{self, IfRefused, disk, files, record};
 use etcd_charm_ports::juju::{Context, Tools};
 use etcd_charm_ports::paths::backups::{REPORT, REPORTS, SETTINGS};
 use etcd_charm_ports::paths::{COMMON, DATA};
@@ -22,7 +22,7 @@ use etcd_charm_rules::world::{Credentials, Host, Membership, PortTrust};
 use time::OffsetDateTime;
 
 use super::redact::redact;
-use super::report::{HOME, Report, Results, hand_out};
+use super::report::{HOME, Report, Results, copy_warning, hand_out};
 use super::{alarms, cluster};
 use crate::observe::Local;
 use crate::servers::Servers;
@@ -42,12 +42,14 @@ pub(super) async fn run(context: &Context, look: &Result<Local>, tools: &Tools) 
     let mut secrets = secrets(look);
     secrets.extend(backups.iter().flat_map(backup_secrets));
     let packed = pack(&parts, &secrets)?;
-    hand_out(&path, &packed)?;
-    Ok(Report::of(Results::from([
+    hand_out(&path, &packed, IfRefused::Continue)?;
+    let mut results = Results::from_iter(copy_warning(&context.unit, Path::new(&path)));
+    results.extend([
         ("sha256".to_owned(), hex(sha256(&packed))),
         ("copy.cmd".to_owned(), format!("juju scp {}:{path} .", context.unit)),
         ("path".to_owned(), path),
-    ])))
+    ]);
+    Ok(Report::of(results))
 }
 
 /// A name in the archive, and its text.

@@ -4,7 +4,7 @@
 use anyhow::{Context as _, Error, Result, bail};
 use etcd_charm_backups::snapshot::archive;
 use etcd_charm_ports::digest::{hex, sha256};
-use etcd_charm_ports::host::files;
+use etcd_charm_ports::host::{IfRefused, files};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::times;
 use etcd_charm_rules::decide::access::people;
@@ -107,7 +107,7 @@ async fn package(world: &World, given: &Parameters, tools: &Tools) -> Result<Rep
         ("etcd_credentials/README.txt", &readme),
     ])
     .context("cannot package the client credentials")?;
-    hand_out(ARCHIVE, &packed)?;
+    hand_out(ARCHIVE, &packed, IfRefused::Fail)?;
     if let Err(error) = std::os::unix::fs::symlink(ARCHIVE, OLD_NAME) {
         tracing::warn!(%error, path = OLD_NAME, "cannot link the archive's older name");
     }

@@ -1,10 +1,12 @@
 //! What an action reports: its results, and why it failed.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use etcd_charm_ports::host::files;
+use etcd_charm_ports::host::{IfRefused, files};
+use etcd_charm_ports::juju::UnitName;
 pub(super) use etcd_charm_ports::paths::OPERATOR_HOME as HOME;
 
 /// Results with dotted keys, as `action-set` takes them.
@@ -62,10 +64,52 @@ pub(super) fn target(given: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Saves an archive for the operator, readable only by root and the user `ubuntu`.
-pub(super) fn hand_out(path: &str, archive: &[u8]) -> Result<()> {
+/// Saves an archive for the operator, readable only by root and the user `ubuntu`. A failure leaves no archive.
+pub(super) fn hand_out(path: &str, archive: &[u8], if_refused: IfRefused) -> Result<()> {
     files::make_missing_dir(HOME, 0o755).with_context(|| format!("cannot create {HOME}"))?;
-    files::write_atomic(path, archive, 0o600)
+    files::write_atomic_with(Path::new(path), archive, 0o600, if_refused)
         .with_context(|| format!("cannot write {path}; check the disk, then run the action again"))?;
-    files::give_to("ubuntu", path).with_context(|| format!("cannot make ubuntu the owner of {path}"))
+    let given = if_refused.judge(files::give_to("ubuntu", path));
+    if given.is_err() {
+        files::remove_if_exists(path).with_context(|| format!("cannot remove {path}"))?;
+    }
+    given.with_context(|| format!("cannot make ubuntu the owner of {path}"))
+}
+
+/// The result `copy.warning`, if the file system has not given a saved file the owner and the mode that it should have.
+pub(super) fn copy_warning(unit: &UnitName, path: &Path) -> Option<(String, String)> {
+    const READABLE_BY_GROUP: u32 = 0o040;
+    const READABLE_BY_ALL: u32 = 0o004;
+    let file = path.metadata().ok()?;
+    let ubuntu = files::ids_of("ubuntu").ok().flatten();
+    let warning = if file.mode() & (READABLE_BY_GROUP | READABLE_BY_ALL) != 0 {
+        format!(
+            "other users can read {}, because its file system ignores modes; restrict the mount",
+            path.display()
+        )
+    } else if ubuntu.is_some_and(|(user, _)| user != file.uid()) {
+        format!(
+            "juju scp cannot read {}, because its file system does not let the user ubuntu own it; copy it from \
+             the file server, or with sudo on {unit}",
+            path.display()
+        )
+    } else {
+        return None;
+    };
+    Some(("copy.warning".to_owned(), warning))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_file_that_others_can_read_gets_a_warning() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_permissions(std::fs::Permissions::from_mode(0o755)).unwrap();
+        let (_, warning) = copy_warning(&"etcd/0".parse().unwrap(), file.path()).unwrap();
+        assert!(warning.starts_with("other users can read /"), "{warning}");
+    }
 }

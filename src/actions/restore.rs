@@ -36,7 +36,7 @@ use self::stored::StoredState;
 use super::backups::elsewhere::{self, Request};
 use super::call::{Call, Seen};
 use super::cluster::own_client;
-use super::report::{HOME, Report, Results, expanded, grouped, target};
+use super::report::{HOME, Report, Results, copy_warning, expanded, grouped, target};
 use crate::{act, observe, reconcile};
 
 /// A cluster that has just confirmed its quorum accepts the fence within this time, even through an election.
@@ -163,6 +163,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
         Some(target) => Some(save_old_data(&world, &target, tools).await?),
         None => None,
     };
+    results.extend(saved.as_deref().and_then(|path| copy_warning(&world.unit, path)));
 
     let world = call.look_again().await?.world;
     let kept = snapshot::name_before("restore", Path::new(&world.host.disk.place.data), clock::now_s())?;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_backups::shutdown;
 use etcd_charm_ports::etcd::{Channel, Member, MemberId, Version};
-use etcd_charm_ports::host::{Snap, directory, disk, files, package};
+use etcd_charm_ports::host::{IfRefused, Snap, directory, disk, files, package};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::{COMMON, DATA, PARTIAL_COPY};
 use etcd_charm_ports::process::Run;
@@ -107,7 +107,10 @@ pub(super) async fn run(
         if moved.is_err() {
             call.tell_what_stands_now().await;
         }
-        results.extend(moved?.map(|archive| ("backup".to_owned(), archive.display().to_string())));
+        if let Some(archive) = moved? {
+            results.extend(super::report::copy_warning(&world.unit, &archive));
+            results.insert("backup".to_owned(), archive.display().to_string());
+        }
     }
     if several::is_marked(&options) {
         let world = current_world(&facts, tools).await?;
@@ -253,7 +256,7 @@ impl Migration<'_> {
             files::remove_if_exists(&partial).with_context(cannot)?;
             return Err(error).with_context(cannot);
         }
-        files::give_to("ubuntu", &partial).with_context(cannot)?;
+        IfRefused::Continue.judge(files::give_to("ubuntu", &partial)).with_context(cannot)?;
         files::publish(&partial, &path).with_context(cannot)?;
         Ok(path)
     }

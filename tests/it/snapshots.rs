@@ -138,6 +138,32 @@ fn by_default_the_v2_store_stays_while_it_has_keys(model: &Model, etcdctl: &str)
     assert_ne!(pid(), before);
 }
 
+/// Like NFS with `root_squash`, this overlay lets root write but not give files away, because it works with the rights of
+/// the process that has mounted it.
+const MOUNT_SHARE: &str = "mkdir /srv/export && mount -t tmpfs export /srv/export && cd /srv/export && \
+    mkdir lower upper work && \
+    setpriv --bounding-set=-chown mount -t overlay share -o lowerdir=lower,upperdir=upper,workdir=work /home/ubuntu";
+
+#[test]
+fn a_share_that_refuses_chown_takes_everything_but_private_keys() {
+    let model = Model::with_cluster(PRESENT, 1);
+    model.shell("etcd/0", MOUNT_SHARE);
+    let save = |words: &[&str]| {
+        let results = model.run_action("etcd/0", words);
+        let warning = results["copy"]["warning"].as_str().unwrap_or_default();
+        assert!(warning.starts_with("juju scp cannot read /home/ubuntu/"), "{words:?}: {results}");
+    };
+    save(&["snapshot"]);
+    save(&["snapshot", "target=/home/ubuntu"]);
+    save(&["debug"]);
+    save(&["cis-benchmark"]);
+    model.run_action("etcd/0", &["create-backup"]);
+    save(&["restore", "revision=latest", "skip-backup=false"]);
+    let refusal = model.failing_action("etcd/0", &["package-client-credentials"]);
+    assert!(refusal.starts_with("cannot make ubuntu the owner of "), "{refusal}");
+    model.shell("etcd/0", "test ! -e /home/ubuntu/etcd_credentials.tar.gz");
+}
+
 mod long {
     use super::*;
 

@@ -21,7 +21,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_ports::digest::{self, SHA256};
 use etcd_charm_ports::etcd::{Client, SnapshotSummary};
-use etcd_charm_ports::host::{directory, disk, files};
+use etcd_charm_ports::host::{IfRefused, directory, disk, files};
 use etcd_charm_ports::paced::{Cache, PacedFile};
 use etcd_charm_ports::retry::time_to_copy;
 use etcd_charm_ports::times;
@@ -83,7 +83,7 @@ impl Drop for Partial {
 }
 
 /// Saves the member's database as `etcd-snapshot-YYYY-MM-DD-HH.MM.SS.tar.gz` (UTC) in `directory`, which must
-/// exist. Only its owner can read it: the user `ubuntu`, if there is one. A failure leaves nothing behind.
+/// exist. As far as the file system allows, only the user `ubuntu` can read it. A failure leaves nothing behind.
 /// `now_s`: Unix time.
 pub async fn save(client: &Client, directory: &Path, now_s: u64, progress: &Progress) -> Result<Saved> {
     while_locked(client, save_now(client, directory, now_s, progress)).await
@@ -187,7 +187,7 @@ async fn end(mut gzip: Compressor<PacedFile>, bytes: u64) -> Result<()> {
 
 fn create(path: &Path) -> Result<Compressor<PacedFile>> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    files::give_open_file_to("ubuntu", &file)?;
+    IfRefused::Continue.judge(files::give_open_file_to("ubuntu", &file))?;
     // The server keeps old pages for as long as it streams, so speed matters more than size. Level 1 would
     // make encrypted values 5% larger, which `check_space` does not allow for.
     Ok(Compressor::new(PacedFile::new(file, Cache::Evict), |block| {

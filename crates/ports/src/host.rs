@@ -28,7 +28,7 @@ pub mod volume;
 
 pub use daemon::{Daemon, DaemonState};
 pub use etcdctl_wrapper::EtcdctlWrapper;
-pub use files::Written;
+pub use files::{IfRefused, Written};
 pub use listeners::listeners;
 pub use open_files::{deleted_open_files, open_files};
 pub use port_filter::{PortFilter, reset_connections};

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_ports::host::disk::du_style;
-use etcd_charm_ports::host::{Written, files};
+use etcd_charm_ports::host::{IfRefused, Written, files};
 use etcd_charm_ports::juju::{Tools, UnitName};
 
-use crate::actions::report::{HOME, Results, expanded};
+use crate::actions::report::{HOME, Results, copy_warning, expanded};
 
 /// Where the archive goes. Directories created for it are removed again if there is none.
 pub(super) struct Target {
@@ -34,10 +34,11 @@ impl Target {
         }
         let made = path.ancestors().take_while(|path| !path.exists()).map(Path::to_owned).collect();
         let new = Target { path: path.to_owned(), made };
-        let made = files::make_missing_dir(path, 0o700).and_then(|made| match made {
-            Written::Changed => files::give_to("ubuntu", path),
-            Written::Same => Ok(()),
-        });
+        let made =
+            files::make_missing_dir_with(path, 0o700, IfRefused::Continue).and_then(|made| match made {
+                Written::Changed => IfRefused::Continue.judge(files::give_to("ubuntu", path)),
+                Written::Same => Ok(()),
+            });
         new.keep_if(made.with_context(|| {
             format!("target: cannot create the directory {target}; choose one that this unit can write to")
         }))?;
@@ -55,17 +56,20 @@ impl Target {
 
 /// Results common to all archives.
 pub(super) fn archive_results(unit: &UnitName, path: &Path, bytes: u64, sha256: String) -> Results {
+    let warning = copy_warning(unit, path);
     let path = path.display();
     let source = format!("{unit}:{path}");
     // Only a NUL byte cannot be quoted, and no path has one.
     let source = shlex::try_quote(&source).unwrap_or_default();
-    Results::from([
+    let mut results = Results::from([
         ("snapshot.path".to_owned(), path.to_string()),
         ("snapshot.size".to_owned(), du_style(bytes)),
         ("snapshot.size-bytes".to_owned(), bytes.to_string()),
         ("snapshot.sha256".to_owned(), sha256),
         ("copy.cmd".to_owned(), format!("juju scp {source} .")),
-    ])
+    ]);
+    results.extend(warning);
+    results
 }
 
 const TELL_EVERY: Duration = Duration::from_secs(5);

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use etcd_charm_ports::host::files;
+use etcd_charm_ports::host::{IfRefused, files};
 use etcd_charm_rules::world::backups::Settings;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{TryFutureExt as _, TryStreamExt as _};
@@ -55,8 +55,8 @@ impl Writer<'_> {
     /// Creates this application's folder, which only root may open, if the store is a directory. Nothing else creates
     /// the folder, so nothing is written where a share has been unmounted.
     pub async fn create_folder(&self) -> Result<()> {
-        let create = |directory: PathBuf, own| {
-            files::make_missing_dir(own, 0o700)
+        let create = |directory: PathBuf, own: PathBuf| {
+            files::make_missing_dir_with(&own, 0o700, IfRefused::Continue)
                 .with_context(|| format!("cannot write to {}", directory.display()))
         };
         self.in_directory(create).await.map(drop)

@@ -20,6 +20,26 @@ pub enum Written {
     Same,
 }
 
+/// What to do if a file system does not let root change an owner or a mode, as many network shares do not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IfRefused {
+    /// The operation fails. That is right for private keys and for the charm's own files.
+    Fail,
+    /// The file keeps the owner and the mode that the file system has given it.
+    Continue,
+}
+
+impl IfRefused {
+    /// The outcome of a change of owner or mode under this policy.
+    pub fn judge(self, change: Result<()>) -> Result<()> {
+        // NFS 4 and containers report a user that they cannot map as an invalid argument.
+        const REFUSALS: [Errno; 5] = [Errno::PERM, Errno::ACCESS, Errno::NOTSUP, Errno::NOSYS, Errno::INVAL];
+        let errno = change.as_ref().err().and_then(Errno::from_io_error);
+        let is_refused = errno.is_some_and(|errno| REFUSALS.contains(&errno));
+        if is_refused && self == IfRefused::Continue { Ok(()) } else { change }
+    }
+}
+
 /// Maximum size of a file that is read into memory, in bytes. The charm's files are far smaller.
 const READ_BYTES_MAX: u64 = 16 << 20;
 
@@ -73,7 +93,11 @@ pub fn list(path: impl AsRef<Path>) -> Result<Vec<String>> {
 /// Replaces a file atomically, or leaves it alone if it already has this content and mode. A crash leaves
 /// either the old file or the new one; a link is replaced, not followed.
 pub fn write_atomic(path: impl AsRef<Path>, bytes: &[u8], mode: u32) -> Result<Written> {
-    let path = path.as_ref();
+    write_atomic_with(path.as_ref(), bytes, mode, IfRefused::Fail)
+}
+
+/// Like [`write_atomic`], for a file that may be on a network share.
+pub fn write_atomic_with(path: &Path, bytes: &[u8], mode: u32, if_refused: IfRefused) -> Result<Written> {
     if is_like_that(path, bytes, mode)? {
         return Ok(Written::Same);
     }
@@ -81,7 +105,7 @@ pub fn write_atomic(path: impl AsRef<Path>, bytes: &[u8], mode: u32) -> Result<W
     // Always the same name, so that the next attempt replaces what a crash left behind.
     let temporary = directory.join(format!(".{name}.new"));
     remove_if_exists(&temporary)?;
-    let written = fill(&temporary, bytes, mode).and_then(|()| fs::rename(&temporary, path));
+    let written = fill(&temporary, bytes, mode, if_refused).and_then(|()| fs::rename(&temporary, path));
     if let Err(error) = written {
         // The first error says more than one about the leftover.
         let _ = remove_if_exists(&temporary);
@@ -97,10 +121,10 @@ fn is_like_that(path: &Path, bytes: &[u8], mode: u32) -> Result<bool> {
     Ok(plain && meta.len() == bytes.len() as u64 && read(path)?.as_deref() == Some(bytes))
 }
 
-fn fill(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
+fn fill(path: &Path, bytes: &[u8], mode: u32, if_refused: IfRefused) -> Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
     // The umask can only have removed permissions, so the file was never more accessible than requested.
-    file.set_permissions(Permissions::from_mode(mode))?;
+    if_refused.judge(file.set_permissions(Permissions::from_mode(mode)))?;
     file.write_all(bytes)?;
     file.sync_all()
 }
@@ -119,16 +143,20 @@ pub fn make_dir(path: impl AsRef<Path>, mode: u32) -> Result<Written> {
 
 /// The same, but leaves an existing directory unchanged, since it is somebody else's.
 pub fn make_missing_dir(path: impl AsRef<Path>, mode: u32) -> Result<Written> {
-    let path = path.as_ref();
+    make_missing_dir_with(path.as_ref(), mode, IfRefused::Fail)
+}
+
+/// Like [`make_missing_dir`], for a directory that may be on a network share.
+pub fn make_missing_dir_with(path: &Path, mode: u32, if_refused: IfRefused) -> Result<Written> {
     if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty() && !parent.exists()) {
-        make_missing_dir(parent, 0o755)?;
+        make_missing_dir_with(parent, 0o755, if_refused)?;
     }
     match DirBuilder::new().mode(mode).create(path) {
         // The umask may have removed permissions. A link that has taken its place is not followed.
         Ok(()) => {
             let flags = (OFlags::DIRECTORY | OFlags::NOFOLLOW).bits().cast_signed();
             let made = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
-            made.set_permissions(Permissions::from_mode(mode)).map(|()| Written::Changed)
+            if_refused.judge(made.set_permissions(Permissions::from_mode(mode))).map(|()| Written::Changed)
         }
         Err(error) if error.kind() == ErrorKind::AlreadyExists && path.is_dir() => Ok(Written::Same),
         Err(error) => Err(error),
@@ -388,5 +416,16 @@ mod tests {
         assert_eq!(owner("nobody", passwd), None);
         assert!(give_to("root", "/no/such/file").is_err());
         give_to("no-such-user-here", "/no/such/file").unwrap();
+    }
+
+    #[test]
+    fn only_a_refusal_is_tolerated_and_only_on_request() {
+        for refusal in [Errno::PERM, Errno::NOTSUP, Errno::INVAL] {
+            assert!(IfRefused::Continue.judge(Err(refusal.into())).is_ok(), "{refusal}");
+            assert!(IfRefused::Fail.judge(Err(refusal.into())).is_err(), "{refusal}");
+        }
+        for fault in [Errno::IO, Errno::NOENT, Errno::ROFS] {
+            assert!(IfRefused::Continue.judge(Err(fault.into())).is_err(), "{fault}");
+        }
     }
 }
