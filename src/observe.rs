@@ -47,8 +47,8 @@ pub(crate) use kept::settled_path;
 pub use links::links_now;
 pub use place::{adopted_version, configured_room, has_users, old_records};
 pub use roll_call::RollCall;
-pub(crate) use service::time_to_read;
 pub use service::{last_exit, log_excerpt, log_excerpt_since_start};
+pub(crate) use service::{time_to_elect, time_to_read};
 pub use v2_store::{clusters_v2_store, own_v2_store};
 
 use self::etcd::Viewpoint;
@@ -216,6 +216,7 @@ pub async fn world(
     let lifetime = &mut world.host.server.lifetime;
     lifetime.reading_s =
         lifetime.reading_s.max(patience(world.etcd.largest_database_bytes.unwrap_or(0)).as_secs());
+    lifetime.reading_s += time_to_elect().as_secs();
     if trial::is_overdue(&world) {
         world.host.server.lifetime.is_catching_up = is_catching_up(&world).await;
         // That check may have slept.

@@ -16,9 +16,10 @@ const RESTARTS_MAX: u32 = 4;
 #[error("{0}")]
 pub(super) struct KeepsExiting(String);
 
-/// Repeats the question until it is answered. The error is [`KeepsExiting`], or else the last attempt's.
+/// Repeats the question until it is answered, for `patience` plus the time of an election. The error is
+/// [`KeepsExiting`], or else the last attempt's.
 pub async fn first_answer<T>(patience: Duration, ask: impl AsyncFn() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + patience + observe::time_to_elect();
     loop {
         tokio::time::sleep(PAUSE).await;
         let answer = ask().await;

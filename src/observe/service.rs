@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::host::{self, Active, Installed, Load, ServiceState};
+use etcd_charm_ports::paths::COMMON;
 use etcd_charm_ports::{clock, etcd};
-use etcd_charm_rules::world::{Deleted, Etcd, Host, Lifetime, OwnServer, Place, Reading, Releases, Service};
+use etcd_charm_rules::world::{
+    ConfigFile, Deleted, Etcd, Host, Lifetime, OwnServer, Place, Reading, Releases, Service,
+};
 
 use super::place;
 
@@ -120,6 +123,13 @@ fn deleted_files(pid: u32) -> Option<Deleted> {
 /// How long a server may take to read its database. A database that does not exist yet counts as small.
 pub(crate) fn time_to_read(place: &Place) -> Duration {
     etcd::patience(std::fs::metadata(place.database()).map_or(0, |meta| meta.len()))
+}
+
+/// How long a server that is started now may take to call an election. Only a world from after the last write of the
+/// configuration would know that, so the file is read again.
+pub(crate) fn time_to_elect() -> Duration {
+    let text = host::files::text(format!("{COMMON}/etcd.conf.yml")).ok().flatten();
+    text.map(|text| ConfigFile::new(text).legible().time_to_elect()).unwrap_or_default()
 }
 
 /// Only now is it known whether the server answers. One that does not, and has exited repeatedly, will not.

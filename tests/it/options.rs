@@ -250,3 +250,16 @@ mod full {
         super::both_ports_move_under_load();
     }
 }
+
+mod long {
+    use super::*;
+
+    /// etcd draws the time of the election at random, and it exceeds a minute in four cases of five.
+    #[test]
+    fn a_single_member_keeps_the_longest_election_timeout() {
+        let model = Model::with_cluster(crate::PRESENT, 1);
+        model.configure("election_timeout=50000").settle(1);
+        assert!(model.etcd_config("etcd/0").contains("election-timeout: 50000"));
+        assert!(!model.log().contains("did not become healthy"));
+    }
+}

@@ -8,6 +8,7 @@
 mod earlier;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
 
@@ -271,6 +272,9 @@ pub struct OnDisk {
     /// Entries between two raft snapshots; 0 for etcd's default.
     #[serde(deserialize_with = "null_is_default")]
     pub snapshot_count: u64,
+    /// The election timeout in milliseconds; 0 if the file has none.
+    #[serde(rename = "election-timeout", deserialize_with = "null_is_default")]
+    pub election_timeout_ms: u64,
     /// The most operations in a transaction; 0 for etcd's default.
     #[serde(deserialize_with = "null_is_default")]
     pub max_txn_ops: usize,
@@ -289,6 +293,17 @@ pub struct OnDisk {
     /// Every start removes the other members.
     #[serde(deserialize_with = "null_is_default")]
     pub force_new_cluster: bool,
+}
+
+/// etcd does not start with a longer election timeout.
+const ELECTION_TIMEOUT_MAX_MS: u64 = 50_000;
+
+impl OnDisk {
+    /// How long a server that has started with this file may wait before it calls an election. etcd draws that time
+    /// between one and two election timeouts, even if it is the only member.
+    pub fn time_to_elect(&self) -> Duration {
+        2 * Duration::from_millis(self.election_timeout_ms.min(ELECTION_TIMEOUT_MAX_MS))
+    }
 }
 
 /// etcd's own quota if none is set, in bytes.

@@ -40,7 +40,7 @@ pub struct Lifetime {
     pub up_s: u64,
     /// When it was started, in microseconds since the boot; 0 if it is not up. It tells one server from the next.
     pub started_us: u64,
-    /// How long it may take to read its database, in seconds.
+    /// How long it may take to read its database and to call an election, in seconds.
     pub reading_s: u64,
     /// Its last log message; only read if it exits repeatedly or has been silent for a while.
     pub words: Option<String>,

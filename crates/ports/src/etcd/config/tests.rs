@@ -195,3 +195,10 @@ fn an_early_version_gets_only_values_that_it_starts_on() {
     assert!(!keys(&settings, "3.2.32").contains_key("auto-compaction-retention"));
     assert_eq!(keys(&settings, "3.3.0")["auto-compaction-retention"], "0");
 }
+
+#[test]
+fn an_election_may_take_twice_its_timeout() {
+    let file = Settings { election_timeout_ms: 50_000, ..settings() }.render(&"3.5.16".parse().unwrap());
+    assert_eq!(read_config(&file).unwrap().time_to_elect(), Duration::from_secs(100));
+    assert_eq!(read_config("election-timeout: 999999999").unwrap().time_to_elect(), Duration::from_secs(100));
+}
