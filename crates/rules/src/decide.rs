@@ -76,6 +76,7 @@ const TIMED: &[fn(&World) -> Option<u64>] = &[
     ca_rotation::continues_s,
     ca_schedule::note_changes_s,
     client_certificates::renewal_s,
+    certificates::created_pairs::answer_due_s,
     certificates::created_pairs::due_s,
     certificates::deadlines::next_s,
     certificates::notice::ends_s,

@@ -59,8 +59,8 @@ pub(crate) fn trouble(w: &World) -> Option<Reason> {
     match &w.authority.answer {
         // Reported in addition to the healthy status: etcd keeps running with what it has.
         AuthorityReply::Refused(_) if unread(w).is_some() => None,
-        // This very hook requests it.
-        AuthorityReply::Refused(_) if is_news(w) => None,
+        // The authority has had no time to answer the current request.
+        AuthorityReply::Refused(_) if is_news(w) || created_pairs::answer_due_s(w).is_some() => None,
         AuthorityReply::Refused(why) => {
             Some(CertificateReason::Unusable { authority: authority.to_owned(), why: why.to_string() }.into())
         }

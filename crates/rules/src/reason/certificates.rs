@@ -78,7 +78,8 @@ reasons! {
         Blocked: "Certificate from {authority} cannot be used: {why}; {AGAIN}",
         short: "Certificate from {authority} cannot be used: {why}"
             | "Certificate from {authority} cannot be used",
-        help: "Fix the certificate provider.";
+        help: "Fix the certificate provider. If the certificate `does not cover` a name, the provider may not have \
+            responded within ten minutes of a new request.";
     Rejected {
         authority: String = "vault",
         what: String = "the certificate request of etcd/0: DOMAIN_NOT_ALLOWED (102): …"

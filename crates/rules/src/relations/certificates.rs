@@ -27,6 +27,9 @@ const CLIENT_REQUESTS: &str = "client_cert_requests";
 /// The same for further server certificates.
 const SERVER_REQUESTS: &str = "cert_requests";
 
+/// When this unit last changed the names of its request (Unix time, in seconds). The authority ignores this key.
+pub const NAMES_CHANGED: &str = "sans_changed_at";
+
 /// The name that makes an authority sign again. No host can have a name in this domain (RFC 2606).
 fn renewal_name(asked_s: u64) -> String {
     format!("renewal-{asked_s}.invalid")

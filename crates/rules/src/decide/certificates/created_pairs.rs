@@ -12,8 +12,11 @@ use std::collections::BTreeMap;
 use etcd_charm_ports::tls::Certificate;
 
 use super::client_certificates;
+use super::related_authority::OPEN_S;
 use crate::relations::Changes;
-use crate::relations::certificates::{Pair, ask_for_clients, clients_asked_for, server_renewal_s};
+use crate::relations::certificates::{
+    NAMES_CHANGED, Pair, ask_for_clients, clients_asked_for, server_renewal_s,
+};
 use crate::relations::csr::CsrReplies;
 use crate::world::World;
 use crate::world::renewal::{PairState, wants_successor};
@@ -25,6 +28,8 @@ pub(crate) fn requests(w: &World) -> Option<Changes> {
     let server =
         renewal_for_retired_key_s(w, before).or_else(|| renewal_s(w, created.server.as_ref(), before));
     let mut all = w.authority.request.as_ref()?.write(server);
+    let changed_s = names_changed_s(w, &all);
+    all.insert(NAMES_CHANGED.to_owned(), changed_s.map(|at_s| at_s.to_string()));
     let asked = clients_asked_for(published);
     let consumer = |name: String| {
         let answer = w.authority.clients.get(&name).filter(|_| w.leads() && asked.contains_key(&name));
@@ -41,6 +46,31 @@ pub(crate) fn requests(w: &World) -> Option<Changes> {
     }
     all.extend(ask_for_clients(&clients));
     Some(all)
+}
+
+/// When this unit replaced an earlier request with the `wanted` one. A first request has no earlier answer to excuse.
+fn names_changed_s(w: &World, wanted: &Changes) -> Option<u64> {
+    let published = &w.authority.published;
+    if wanted.get("sans")?.as_ref() != Some(published.get("sans")?) {
+        return Some(w.now_s);
+    }
+    published.get(NAMES_CHANGED)?.parse().ok()
+}
+
+/// Until when the authority may go on offering the answer to an earlier request (Unix time, in seconds). `None` once it
+/// has signed the current names, or is late.
+pub(crate) fn answer_due_s(w: &World) -> Option<u64> {
+    if w.authority.is_internal() || w.authority.signed != CsrReplies::Silent {
+        return None;
+    }
+    let wanted = requests(w)?;
+    let changed_s = names_changed_s(w, &wanted)?;
+    if w.now_s.abs_diff(changed_s) >= OPEN_S {
+        return None;
+    }
+    let names: Vec<String> = serde_json::from_str(wanted.get("sans")?.as_ref()?).ok()?;
+    let offered = Certificate::leaf(&w.authority.created.server.as_ref()?.certificate)?;
+    names.iter().any(|name| !offered.covers(name)).then_some(changed_s + OPEN_S)
 }
 
 /// The time for a renewal of the server's pair, unless one was requested since this unit retired its keys. The time
@@ -85,8 +115,8 @@ mod tests {
     use etcd_charm_ports::tls::{self, Authority, Validity};
 
     use super::*;
-    use crate::decide::look_again_s;
     use crate::decide::rig::worlds::{consumer, settled, three};
+    use crate::decide::{certificates, look_again_s};
     use crate::relations::certificates::Request;
     use crate::world::{AuthorityReply, Leadership};
 
@@ -178,5 +208,42 @@ mod tests {
         assert_eq!(w.authority.renewed_client(), Some(renewed));
         w.authority.answer = AuthorityReply::Refused("it has expired".to_owned());
         assert_eq!(w.authority.renewed_client(), None);
+    }
+
+    /// The authority still offers a certificate without the name that this unit has just added to its request.
+    fn with_new_name() -> World {
+        let mut w = answered(Leadership::Follower);
+        w.authority.request.as_mut().unwrap().sans.insert("balancer.example.com".to_owned());
+        w.authority.answer = AuthorityReply::Refused("it does not cover balancer.example.com".to_owned());
+        assert_eq!(answer_due_s(&w), Some(w.now_s + OPEN_S));
+        assert!(publish(&mut w));
+        w
+    }
+
+    #[test]
+    fn an_earlier_answer_blocks_the_unit_only_once_the_authority_is_late() {
+        let mut w = with_new_name();
+        w.now_s += OPEN_S - 1;
+        // A pair that is due would cause another request.
+        answer(&mut w, 0);
+        assert!(!publish(&mut w), "the time of the request stays");
+        assert_eq!(certificates::trouble(&w), None);
+        assert_eq!(answer_due_s(&w), Some(w.now_s + 1));
+        w.now_s += 1;
+        assert!(certificates::trouble(&w).unwrap().to_string().contains("cannot be used"));
+    }
+
+    #[test]
+    fn a_faulty_answer_to_the_new_request_blocks_the_unit_at_once() {
+        let mut w = with_new_name();
+        let names = Vec::from_iter(w.authority.request.clone().unwrap().sans);
+        let life =
+            Validity { not_before_s: tls::seconds(w.now_s), not_after_s: tls::seconds(w.now_s + LIFE_S) };
+        let asked = tls::Request::new("etcd-0", &names).unwrap();
+        let signed =
+            Authority::create("ca", life).unwrap().sign_member(&asked.csr_pem, "etcd-0", &names, life);
+        w.authority.created.server.as_mut().unwrap().certificate = signed.unwrap();
+        w.authority.answer = AuthorityReply::Refused("its key belongs to another certificate".to_owned());
+        assert!(certificates::trouble(&w).unwrap().to_string().contains("cannot be used"));
     }
 }

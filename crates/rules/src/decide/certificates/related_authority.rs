@@ -27,7 +27,7 @@ use crate::world::renewal::successor_due_s;
 use crate::world::shared_client::SharedClient;
 
 /// The status names a request that has been open for this many seconds. A person may have to answer it.
-const OPEN_S: u64 = 600;
+pub(super) const OPEN_S: u64 = 600;
 
 /// This unit's keys and requests. Failures are ignored: the authority may speak the older protocol.
 pub(crate) fn next(w: &World) -> Option<Next> {
