@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use etcd_charm_ports::etcd::{Credentials, PORT_TIMEOUT, PortAnswer, probe};
+use etcd_charm_ports::etcd::{Credentials, PORT_TIMEOUT, PortAnswer, port_of, probe};
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::paths::port_trust::{MEMBER, PEERS};
 use etcd_charm_rules::world::contact::{Contact, Target, targets};
@@ -73,8 +73,11 @@ pub(super) async fn contact(target: Target, shown: &Shown) -> Contact {
         async { Some(probe(target.previous_peer.as_ref()?, None, PORT_TIMEOUT).await) },
         join_all(target.elsewhere.iter().map(|url| probe(url, None, PORT_TIMEOUT))),
     );
-    let answers_elsewhere = elsewhere.iter().any(|answer| *answer != PortAnswer::Silent);
-    Contact { target, client, peer, next_peer, previous_peer, answers_elsewhere }
+    let answered = target.elsewhere.iter().zip(elsewhere).filter(|(_, answer)| *answer != PortAnswer::Silent);
+    let ports = Vec::from_iter(answered.map(|(url, _)| port_of(url)));
+    let answers_elsewhere = !ports.is_empty();
+    let peer_answers_elsewhere = ports.contains(&port_of(&target.peer));
+    Contact { target, client, peer, next_peer, previous_peer, answers_elsewhere, peer_answers_elsewhere }
 }
 
 fn member_credentials(host: &Host) -> Option<Credentials> {
@@ -116,5 +119,11 @@ mod tests {
         assert!(is_there(&target).await, "its server is down");
         target.elsewhere = [std::mem::take(&mut target.client)].into();
         assert!(is_there(&target).await, "it has moved");
+        assert!(
+            !contact(target.clone(), &Shown::default()).await.peer_answers_elsewhere,
+            "that is its client port"
+        );
+        target.peer = target.elsewhere.first().unwrap().replace("127.0.0.1", "127.0.0.2");
+        assert!(contact(target, &Shown::default()).await.peer_answers_elsewhere);
     }
 }

@@ -21,7 +21,7 @@ pub struct Target {
     pub next_peer: Option<String>,
     /// The peer URL that its unit still publishes, if the member has registered another address since.
     pub previous_peer: Option<String>,
-    /// URLs at the further addresses of its unit, which may have moved.
+    /// The URLs of both ports at the further addresses of its unit, which may have moved.
     pub elsewhere: BTreeSet<String>,
 }
 
@@ -53,6 +53,8 @@ pub struct Contact {
     pub previous_peer: Option<PortAnswer>,
     /// Whether a further address has answered.
     pub answers_elsewhere: bool,
+    /// Whether its peer port has answered at a further address.
+    pub peer_answers_elsewhere: bool,
 }
 
 /// Why the connections to a member fail.
@@ -168,7 +170,8 @@ pub fn targets_among(w: &JujuFacts, members: &[Member]) -> BTreeMap<String, Targ
         }
         let tried = [host_of(&target.client), host_of(&target.peer)];
         let further = hosts.iter().filter(|host| !tried.contains(host));
-        target.elsewhere = further.flat_map(|host| [url(host, client_port), url(host, peer_port)]).collect();
+        let ports = [&target.client, &target.peer].map(|url| port_of(url).unwrap_or_default());
+        target.elsewhere = further.flat_map(|host| ports.map(|port| url(host, port))).collect();
     }
     all.remove(&w.unit.member_name());
     all

@@ -88,6 +88,7 @@ impl World {
         }
         // An address that the member has just registered is silent because of a firewall or a missing route.
         let is_new = self.unreached_members().any(|moved| moved.member.id == member.id);
-        contact.answers_elsewhere && !is_new
+        // A firewall that drops the peer port still lets the client port answer at every address.
+        contact.peer_answers_elsewhere && !is_new
     }
 }

@@ -535,6 +535,7 @@ pub fn answer_ports(w: &mut World, client: PortAnswer, peer: PortAnswer) {
         next_peer: None,
         previous_peer: None,
         answers_elsewhere: false,
+        peer_answers_elsewhere: false,
     };
     w.etcd.contacts = Reading::Known(targets(w).into_iter().map(|(name, it)| (name, contact(it))).collect());
 }

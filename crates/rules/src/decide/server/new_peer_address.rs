@@ -171,6 +171,7 @@ mod tests {
             contact.target.peer = peer_url.to_owned();
             contact.peer = answer;
             contact.answers_elsewhere = true;
+            contact.peer_answers_elsewhere = true;
             why_not_restart(&w).is_some()
         };
         let unmoved = || settled(0, &three());
@@ -181,6 +182,18 @@ mod tests {
         for published in [None, Some(PeerMove::Listening)] {
             assert!(blocks(after_move(published, Silent), NEW_URL, Silent), "it has just moved there");
         }
+    }
+
+    #[test]
+    fn a_client_port_at_a_third_address_proves_no_move() {
+        let mut w = settled(0, &three());
+        answer_ports(&mut w, Open, Open);
+        let Reading::Known(contacts) = &mut w.etcd.contacts else { panic!("the ports were tried") };
+        let contact = contacts.get_mut("etcd1").unwrap();
+        contact.target.peer = "https://10.2.0.2:2380".to_owned();
+        contact.peer = Silent;
+        contact.answers_elsewhere = true;
+        assert!(why_not_restart(&w).unwrap().contains("port 2380 of etcd/1"));
     }
 
     #[test]

@@ -66,7 +66,15 @@ impl Model {
             .next_peer
             .as_ref()
             .map(|url| if self.is_filtered(url) { PortAnswer::Silent } else { peer });
-        Contact { target, client, peer, next_peer, previous_peer: None, answers_elsewhere: false }
+        Contact {
+            target,
+            client,
+            peer,
+            next_peer,
+            previous_peer: None,
+            answers_elsewhere: false,
+            peer_answers_elsewhere: false,
+        }
     }
 
     /// Fails the test if this status gives up a machine that its unit could have heard from.
