@@ -226,7 +226,7 @@ pub async fn world(
     if is_trial_due {
         world.host.server.lifetime.is_loading = contacts::is_loading(&world.host).await;
     }
-    if is_trial_due || world.is_full_with_unhealthy_member() {
+    if is_trial_due || world.is_full_with_unhealthy_member() || world.may_follow_move() {
         world = with_contacts_after(world, &roll_call).await;
     }
     if needs_old_records(&world) {

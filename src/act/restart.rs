@@ -19,10 +19,10 @@ use etcd_charm_rules::world::restart_safety::{
     Dependents, RestartKind, dependents, has_waited_for_quorum, lets_followers_go_first, new_client_urls,
     restart_blocker,
 };
-use etcd_charm_rules::world::{Etcd, Health, World};
+use etcd_charm_rules::world::{Etcd, Health, Membership, World};
 
 use super::first_answer::{KeepsExiting, first_answer};
-use super::membership::{another, confirm_successor, move_leadership, own};
+use super::membership::{another, cluster, confirm_successor, move_leadership, own};
 use super::{StepError, compare_before, restart_lock, warning};
 use crate::{observe, reconcile};
 
@@ -174,6 +174,10 @@ async fn check_others(world: &World, kind: RestartKind) -> Result<World, StepErr
         }
     }
     let mut now = World { etcd: Etcd { health, ..world.etcd.clone() }, ..world.clone() };
+    // After `juju bind` the others register their new addresses at about the same time as this member.
+    if world.addresses.unlisted_peer.is_some() {
+        now.etcd.membership = Membership::Confirmed(cluster(world).await?.members().await?);
+    }
     // Beside an unhealthy member the links change nothing, and trying its ports would hold the lock for seconds.
     if now.etcd.health.values().all(|health| *health == Health::Healthy) {
         now = Box::pin(observe::with_contacts(now)).await;

@@ -38,7 +38,19 @@ fn tools(number: usize) -> String {
 
 /// Does what `juju bind` does for the endpoints that match this shell pattern: `network-get` reports the second space.
 fn bind(model: &Model, endpoints: &str) {
+    add_second_addresses(model);
+    report_second_space(model, endpoints, &UNITS);
+    announce(model, second_address);
+}
+
+fn add_second_addresses(model: &Model) {
     for (number, unit) in UNITS.into_iter().enumerate() {
+        model.shell(unit, &format!("ip address add {}/24 dev eth0", second_address(number)));
+    }
+}
+
+fn report_second_space(model: &Model, endpoints: &str, units: &[&str]) {
+    for (number, unit) in UNITS.into_iter().enumerate().filter(|(_, unit)| units.contains(unit)) {
         let (new, tools) = (second_address(number), tools(number));
         let answer = serde_json::json!({
             "bind-addresses": [{"addresses": [{"value": new, "cidr": "192.0.2.0/24"}]}],
@@ -52,12 +64,11 @@ fn bind(model: &Model, endpoints: &str) {
         model.shell(
             unit,
             &format!(
-                "ip address add {new}/24 dev eth0; cd {tools}; mkdir real; ln -s $(readlink -f network-get) real/network-get
+                "cd {tools}; mkdir real; ln -s $(readlink -f network-get) real/network-get
                  rm network-get; cat >network-get <<'END'\n{script}\nEND\nchmod +x network-get"
             ),
         );
     }
-    announce(model, second_address);
 }
 
 fn bind_back(model: &Model) {
@@ -166,6 +177,37 @@ fn a_binding_behind_a_firewall_is_reported_and_binding_back_heals_it() {
     assert_healthy_without_a_warning(&model);
     model.run_action("etcd/2", &["restart"]);
     assert_healthy_without_a_warning(&model);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn no_member_follows_a_restarted_one_behind_a_firewall_and_binding_back_heals_it() {
+        let model = Model::new(PRESENT);
+        model.deploy_etcd_with(3, &["--config", "certificate_authority=internal"]);
+        model.settle(3);
+        model.etcdctl("etcd/0", "put kept yes");
+        reject_new_peer_connections(&model, "192.0.2.0/24");
+        // The leader signs its own certificate, so it moves first.
+        let leader = model.leader();
+        let others = Vec::from_iter(UNITS.into_iter().filter(|unit| *unit != leader));
+        add_second_addresses(&model);
+        report_second_space(&model, "*", &[&leader]);
+        model.exec(&leader, "hooks/config-changed");
+        report_second_space(&model, "*", &others);
+        announce(&model, second_address);
+        wait_until("the others to give up", || others.iter().all(|unit| has_given_up_restart(&model, unit)));
+        let members = model.etcdctl(&leader, "member list");
+        for unit in others {
+            assert!(members.contains(&format!("https://{}:2380", address(&model, unit))), "{members}");
+        }
+        assert_eq!(UNITS.map(|unit| model.get(unit, "kept")), ["yes"; 3]);
+
+        bind_back(&model);
+        wait_for_peer_addresses(&model, |number| address(&model, UNITS[number]));
+        assert_healthy_without_a_warning(&model);
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! `getent`, such as a minimal container, gets the look-ups that are built into glibc: `/etc/hosts` and DNS.
 
 use std::io::{Error, ErrorKind, Result};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use futures_util::future::select_ok;
@@ -36,6 +36,13 @@ pub async fn http_get(url: &str, path: &str) -> Result<String> {
         Ok(response)
     };
     tokio::time::timeout(HTTP_TIMEOUT, request).await?
+}
+
+/// Whether this machine has the address. No packet is sent.
+pub fn is_local(address: IpAddr) -> bool {
+    let Ok(socket) = UdpSocket::bind(SocketAddr::new(address, 0)) else { return false };
+    // With `ip_nonlocal_bind` any address can be bound, but only a local one is a valid source for a route.
+    socket.local_addr().and_then(|own| socket.connect(own)).is_ok()
 }
 
 /// The addresses of a host, in the order in which the machine prefers them; never none. An address stands for itself,
@@ -129,6 +136,12 @@ mod tests {
                       fd00:1111:2222:3333:4444:5555:6666:7777 STREAM \n";
         let found: Vec<String> = listed(output).iter().map(ToString::to_string).collect();
         assert_eq!(found, ["fd00::1", "10.0.0.1", "fd00:1111:2222:3333:4444:5555:6666:7777"]);
+    }
+
+    #[test]
+    fn only_an_address_of_this_machine_is_local() {
+        assert!(is_local(Ipv4Addr::LOCALHOST.into()));
+        assert!(!is_local(Ipv4Addr::new(203, 0, 113, 77).into()));
     }
 
     #[test]

@@ -179,6 +179,8 @@ pub struct Addresses {
     pub client_bind: Option<String>,
     /// Every address at which this unit may be reached or from which it may connect.
     pub all: BTreeSet<String>,
+    /// The published peer address, if the machine still has it although Juju no longer lists it, as after `juju bind`.
+    pub unlisted_peer: Option<String>,
     /// The machine's own name.
     pub hostname: String,
 }

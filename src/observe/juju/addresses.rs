@@ -18,6 +18,7 @@ use anyhow::{Context as _, Result};
 use etcd_charm_ports::etcd::host_of;
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::{Host as JujuHost, Network, RelationId, ToolError, Tools, UnitName};
+use etcd_charm_ports::network::is_local;
 use etcd_charm_rules::options::Options;
 use etcd_charm_rules::relations::certificates::Request;
 use etcd_charm_rules::relations::cluster::UnitRecord;
@@ -95,8 +96,11 @@ impl Bindings {
             db = Network { ingress, egress: Vec::new(), ..db };
         }
         let told = related.iter().filter_map(|one| one.ingress.known()?.clone());
-        let all = [&cluster, &db].into_iter().flat_map(every_address).chain(told).collect();
-        let peer = cluster.reached_at(known.peer_url.as_deref().map(host_of));
+        let all = BTreeSet::from_iter([&cluster, &db].into_iter().flat_map(every_address).chain(told));
+        let known_peer = known.peer_url.as_deref().map(host_of);
+        let is_unlisted = |host: &&str| !all.contains(*host) && host.parse().is_ok_and(is_local);
+        let unlisted_peer = known_peer.filter(is_unlisted).map(str::to_owned);
+        let peer = cluster.reached_at(known_peer);
         let client = db.reached_at(known_client);
         let addresses = Addresses {
             peer_bind: cluster.listens_at(peer.as_deref()),
@@ -104,6 +108,7 @@ impl Bindings {
             peer,
             client,
             all,
+            unlisted_peer,
             hostname: self.hostname,
         };
         (addresses, unknown)
@@ -176,6 +181,7 @@ mod tests {
                 peer_bind: Some("10.1.0.1".to_owned()),
                 client_bind: Some("10.2.0.1".to_owned()),
                 all: all.map(str::to_owned).into(),
+                unlisted_peer: None,
                 hostname: "machine".to_owned(),
             }
         );
@@ -285,5 +291,17 @@ mod tests {
         assert_eq!(addresses.peer_bind.as_deref(), Some("10.0.0.5"));
         assert_eq!(addresses.client.as_deref(), Some("fd00::5"));
         assert_eq!(at(&all[..1], &known).peer.as_deref(), Some("10.0.0.4"), "it is gone");
+    }
+
+    #[test]
+    fn an_address_that_juju_no_longer_lists_may_still_be_on_the_machine() {
+        let unlisted = |published: &str, listed: &str| {
+            let known =
+                UnitRecord { peer_url: Some(format!("https://{published}:2380")), ..UnitRecord::default() };
+            at(&[(listed, false)], &known).unlisted_peer
+        };
+        assert_eq!(unlisted("127.0.0.1", "10.0.0.4").as_deref(), Some("127.0.0.1"));
+        assert_eq!(unlisted("127.0.0.1", "127.0.0.1"), None, "Juju lists it");
+        assert_eq!(unlisted("203.0.113.77", "10.0.0.4"), None, "the machine has lost it");
     }
 }

@@ -1,5 +1,5 @@
 //! What the ports of the other units and members answer. It mostly chooses the words of a status or a refusal, so a
-//! hook finds it out once, at its end. Only an overdue change and a full database need it sooner.
+//! hook finds it out once, at its end. Only an overdue change, a full database and a move to another space need it sooner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -4,7 +4,8 @@
 
 use etcd_charm_ports::etcd::{Member, PortAnswer, host_of};
 
-use super::World;
+use super::contact::Contact;
+use super::{Peer, World};
 use crate::relations::cluster::{PeerMove, UnitRecord};
 
 /// A member that has changed its peer address since it joined.
@@ -32,6 +33,34 @@ impl World {
     pub(crate) fn unreached_members(&self) -> impl Iterator<Item = MovedMember<'_>> {
         let tried = self.own_record().tried_peer_urls;
         self.moved_members().filter(move |moved| tried.get(moved.url) != Some(&true))
+    }
+
+    /// Whether this member could stay at its old peer address, and others have moved to addresses that it has yet to reach.
+    pub fn may_follow_move(&self) -> bool {
+        self.host.server.restart_due.is_some()
+            && self.has_working_old_address()
+            && self.unreached_members().next().is_some()
+    }
+
+    /// Whether this member has to stay at its old peer address, because another's new one is closed or has not been
+    /// tried. If that member has restarted since its move, it depends on new connections to this one.
+    pub(crate) fn must_keep_old_address(&self) -> bool {
+        let is_closed = |moved: MovedMember<'_>| {
+            self.contact(&moved.member.name).is_none_or(Contact::is_peer_port_closed)
+                && !self.is_about_to_listen(moved.member)
+        };
+        self.may_follow_move() && self.unreached_members().any(is_closed)
+    }
+
+    /// Whether this member is registered at an address that Juju no longer lists, but at which the others can reach it.
+    fn has_working_old_address(&self) -> bool {
+        let Some(url) = self.registered_peer_url() else { return false };
+        if self.addresses.unlisted_peer.as_deref() != Some(host_of(&url)) {
+            return false;
+        }
+        // A member that has moved behind a firewall must be able to move back.
+        let is_reached = |peer: &Peer| peer.record.tried_peer_urls.get(&url) == Some(&true);
+        self.own_record().peer_move.is_none() || self.peers.existing().all(|(_, peer)| is_reached(peer))
     }
 
     /// Whether this member's new address refuses connections only because its server has yet to restart.

@@ -1,5 +1,6 @@
 //! A member registers a new peer address without asking the others, since its machine may have lost the old one. Its
 //! unit then publishes the move, and every other unit tries the address at the end of each hook until it has reached it.
+//! While it is closed, a member whose restart is due does not give up an old address that still works.
 
 use etcd_charm_ports::etcd::{PortAnswer, host_of, port_of, read_config};
 
@@ -62,11 +63,12 @@ mod tests {
     use etcd_charm_ports::etcd::PortAnswer::{HangsUp, Open, Refused, Silent};
 
     use super::*;
-    use crate::decide::next;
     use crate::decide::reports::diagnosis::Diagnosis;
     use crate::decide::reports::publication::publication;
     use crate::decide::rig::worlds::{answer_ports, done, settled, three};
+    use crate::decide::{Next, next};
     use crate::state::config_change::{ConfigChange, Outcome};
+    use crate::step::Step;
     use crate::world::restart_safety::why_not_restart;
     use crate::world::{Health, Membership, Reading, RestartDue};
 
@@ -182,6 +184,58 @@ mod tests {
         for published in [None, Some(PeerMove::Listening)] {
             assert!(blocks(after_move(published, Silent), NEW_URL, Silent), "it has just moved there");
         }
+    }
+
+    const OWN_OLD_URL: &str = "https://10.0.0.1:2380";
+
+    /// Juju has bound all endpoints of this unit to the space of [`NEW_URL`], which makes a restart due.
+    fn rebound(mut w: World) -> World {
+        let new = "10.1.0.1".to_owned();
+        w.host.tls.certificates.as_mut().unwrap().addresses.insert(new.parse().unwrap());
+        w.addresses.all = [new.clone()].into();
+        w.addresses.peer = Some(new);
+        w.addresses.unlisted_peer = Some(host_of(OWN_OLD_URL).to_owned());
+        w.host.server.restart_due = Some(RestartDue::default());
+        w
+    }
+
+    fn registers(w: &World) -> bool {
+        matches!(next(w), Next::Do(Step::MovePeerUrl { .. }))
+    }
+
+    #[test]
+    fn a_member_does_not_follow_another_to_a_closed_address() {
+        assert!(registers(&rebound(settled(0, &three()))), "it is the first");
+        for published in [None, Some(PeerMove::Listening)] {
+            assert!(registers(&rebound(after_move(published, Open))));
+            for answer in [Silent, Refused] {
+                let mut w = rebound(after_move(published, answer));
+                assert!(!registers(&w), "{answer}");
+                assert!(why_not_restart(&w).is_some(), "{answer}");
+                w.etcd.health.insert(three()[1].id, Health::Unhealthy("unreachable".into()));
+                assert!(!registers(&w), "the other member is restarting");
+            }
+        }
+    }
+
+    #[test]
+    fn a_closed_address_stops_no_member_that_has_nothing_to_lose() {
+        assert!(
+            registers(&rebound(after_move(Some(PeerMove::AwaitsRestart), Refused))),
+            "they move together"
+        );
+
+        let mut w = rebound(after_move(Some(PeerMove::Listening), Silent));
+        w.addresses.unlisted_peer = None;
+        assert!(registers(&w), "the machine has lost its address");
+
+        let mut w = rebound(after_move(Some(PeerMove::Listening), Silent));
+        w.peers.own.insert("peer-move".into(), PeerMove::Listening.to_string());
+        assert!(registers(&w), "it moves back from an address that nobody has reached");
+        for peer in w.peers.units.values_mut() {
+            peer.record.tried_peer_urls.insert(OWN_OLD_URL.to_owned(), true);
+        }
+        assert!(!registers(&w), "its earlier move has succeeded");
     }
 
     #[test]

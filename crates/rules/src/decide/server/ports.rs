@@ -138,12 +138,17 @@ pub(crate) fn next(w: &World, options: &Options) -> Option<Next> {
     }))
 }
 
-/// A peer URL at an address that the machine has lost is replaced without waiting for a restart that is due:
-/// nobody reaches it there, and another member may need it.
+/// A peer URL at an address that Juju no longer lists is replaced without waiting for a restart that is due. If the
+/// machine has lost the address, nobody reaches it there, and another member may need it. If not, the others learn of a
+/// closed new address before they restart. Whatever makes this member keep its address also delays its restart.
 pub(crate) fn before_restart(w: &World, options: &Options) -> Option<Next> {
+    if w.must_keep_old_address() {
+        return None;
+    }
     let old = w.registered_peer_url()?;
-    let is_lost = !w.addresses.all.contains(host_of(&old)) && port_of(&old) == Some(options.management_port);
-    next(w, options).filter(|next| is_lost && matches!(next, Next::Do(_)))
+    let is_unlisted =
+        !w.addresses.all.contains(host_of(&old)) && port_of(&old) == Some(options.management_port);
+    next(w, options).filter(|next| is_unlisted && matches!(next, Next::Do(_)))
 }
 
 /// etcd refuses a peer URL that another member has, so members that have swapped addresses would wait for each

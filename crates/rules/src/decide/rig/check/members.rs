@@ -1,6 +1,6 @@
 //! Members that join, vote, stop and leave. This module counts the voters itself.
 
-use etcd_charm_ports::etcd::{Member, MemberId};
+use etcd_charm_ports::etcd::{Member, MemberId, PortAnswer, host_of};
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::tls::Certificate;
 
@@ -12,7 +12,7 @@ use crate::reason::Reason;
 use crate::relations::cluster::UnitRecord;
 use crate::step::{Removal, StepKind};
 use crate::world::comparison::Divergence;
-use crate::world::{Data, Health, Leadership, OwnServer, World};
+use crate::world::{Data, Health, Leadership, OwnServer, Peer, World};
 
 /// A learner whose server runs publishes its name long before this many seconds have passed.
 const STARTED_BY_S: u64 = 60;
@@ -36,9 +36,30 @@ pub(super) fn check_peer_url(w: &World, member: MemberId) -> Verdict {
     let members = confirmed(w)?;
     let voter = members.iter().any(|other| other.id == member && !other.learner);
     demand(voter, "etcd cannot promote a learner whose peer URL was changed")?;
+    demand(!cuts_off_moved_member(w, member), "a member behind a firewall needs this one's old address")?;
     let is_silent = matches!(w.etcd.own_server, OwnServer::Silent(_));
     let stored = w.host.member.identity.filter(|_| is_silent).map(|own| own.member);
     demand(w.own_status().map(|own| own.member).or(stored) == Some(member), "this is another unit's member")
+}
+
+/// Whether a serving member that has never moved gives up an address that it has, while another's new one is silent.
+fn cuts_off_moved_member(w: &World, own: MemberId) -> bool {
+    let Some(old) = &w.addresses.unlisted_peer else { return false };
+    let is_at_old =
+        |member: &Member| member.id == own && member.peer_urls.iter().all(|url| host_of(url) == old);
+    let record = w.own_record();
+    let is_closed = |(unit, peer): (&UnitName, &Peer)| {
+        w.contact(&unit.member_name()).is_some_and(|contact| {
+            let is_new =
+                peer.record.peer_move.is_some() && !record.tried_peer_urls.contains_key(&contact.target.peer);
+            is_new && contact.peer == PortAnswer::Silent
+        })
+    };
+    is_healthy(w, own)
+        && w.host.server.restart_due.is_some()
+        && record.peer_move.is_none()
+        && w.last_known().iter().any(is_at_old)
+        && w.peers.existing().any(is_closed)
 }
 
 pub(super) fn check_leader_candidates(w: &World, candidates: &[MemberId]) -> Verdict {

@@ -6,15 +6,16 @@ use etcd_charm_ports::juju::Status;
 use etcd_charm_ports::paths::{self, COMMON, DATA, NRPE_PLUGINS};
 
 use super::verdict;
-use crate::decide::rig::worlds::{CLUSTER, member, peer_of, ready, settled, three, unstarted};
+use crate::decide::rig::worlds::{CLUSTER, answer_ports, member, peer_of, ready, settled, three, unstarted};
 use crate::decide::{Next, Waiting, why_hook_fails};
 use crate::event::Event;
 use crate::reason::{MembershipReason, OptionReason, Reason};
+use crate::relations::cluster::PeerMove;
 use crate::state::restore::Journal;
 use crate::step::{Removal, Step};
 use crate::world::{
     Attached, ConfigFile, Data, Health, Inside, Leadership, Membership, Mounted, OwnServer, Owner, Peer,
-    Place, Reading, Service, SetAside, World,
+    Place, Reading, RestartDue, Service, SetAside, World,
 };
 
 fn refusal(w: &World, next: &Next) -> String {
@@ -389,4 +390,21 @@ fn a_rejection_needs_an_exit_and_undoes_nothing_else() {
     w.host.tls.port_trust.record.trust = Anchor::SERVER_CA.into();
     w.host.tls.port_trust.record.revoked.insert("7".into());
     assert!(with(&w, text).contains("undoes a revocation"));
+}
+
+#[test]
+fn a_member_must_not_leave_its_address_while_a_moved_one_is_silent() {
+    use etcd_charm_ports::etcd::PortAnswer::{Open, Silent};
+
+    let mut w = settled(0, &three());
+    w.addresses.unlisted_peer = Some("10.0.0.1".into());
+    w.host.server.restart_due = Some(RestartDue::default());
+    for peer in w.peers.units.values_mut() {
+        peer.record.peer_move = Some(PeerMove::Listening);
+    }
+    let step = || Step::MovePeerUrl { member: MemberId(100), peer_url: "https://10.1.0.1:2380".into() };
+    answer_ports(&mut w, Open, Open);
+    assert_eq!(refused(&w, step()), "");
+    answer_ports(&mut w, Open, Silent);
+    assert!(refused(&w, step()).contains("needs this one's old address"));
 }

@@ -32,7 +32,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             event, unit, version, leadership, options, proxies, addresses, peers, related, unread, model,
             model_name, secrets, zone, ran_earlier_release,
         }),
-        texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, hostname }),
+        texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, unlisted_peer, hostname }),
         texts!(&w.peers => Peers {
             relation, own, application, settings, cluster, authority, units, departing, expected, leaving,
             exposed, access,

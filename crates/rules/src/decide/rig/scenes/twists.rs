@@ -63,7 +63,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 47] = [
+pub(super) const TOLD: [Twist; 48] = [
     twist("the cluster has a built-in store by default", |w| {
         w.juju.peers.cluster.is_protected_by_default = true
     }),
@@ -143,6 +143,9 @@ pub(super) const TOLD: [Twist; 47] = [
     twist("the model has a proxy", |w| {
         w.proxies.http = Some("http://10.0.0.99:3128".into());
         w.host.software.snapd.options.insert(HTTP.into(), "http://10.0.0.99:3128".into());
+    }),
+    twist("Juju no longer lists an address that the machine has", |w| {
+        w.addresses.unlisted_peer = std::mem::take(&mut w.addresses.all).pop_first();
     }),
     twist("the bindings have addresses of their own", |w| {
         w.addresses.peer_bind = w.addresses.peer.clone();
