@@ -376,7 +376,6 @@ fn a_support_bundle_has_no_secrets(model: &Model) {
 mod long {
     use super::*;
     use crate::PRESENT;
-    use crate::sim::wait_until;
 
     /// An election is called after at most twice `election_timeout`.
     const ELECTION_MS: u64 = 2000;
