@@ -582,13 +582,7 @@ restart:
     action on several units, they restart one at a time. In a cluster of one or two members, a restart interrupts
     writes. A member that lags needs only a quorum of the others to be healthy. If etcd is not running and the unit is
     not paused, the action starts it.
-  params:
-    defrag:
-      type: boolean
-      default: false
-      description: |
-        Set to true to follow the restart with `defrag local=true`, which by itself needs no restart. This needs a
-        healthy cluster of three or more members, and no alarm.
+  params: {}
   additionalProperties: false
 retry-change:
   description: |

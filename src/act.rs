@@ -40,7 +40,6 @@ pub use config_change::reopen;
 pub(crate) use defragment::own_member as defragment_own_member;
 pub(crate) use defragment::{
     LOOK_FIRST, clean_up_killed_defragmentation, defragment, why_no_room_to_defragment,
-    why_no_room_while_serving,
 };
 pub(crate) use drain::Clients;
 use etcd_charm_backups::snapshot::restoring::swap;

@@ -81,7 +81,7 @@ pub(crate) enum Action {
     RecoverQuorum(recover_quorum::Parameters),
     RemoveOldData(remove_old_data::Parameters),
     ReplaceData(replace_data::Parameters),
-    Restart(restart::Parameters),
+    Restart,
     Restore(restore::Parameters),
     RestoreKeys(restore_keys::Parameters),
     Resume,
@@ -114,7 +114,7 @@ impl Action {
             PackageClientCredentials(_)
             | Restore(_)
             | RetryChange
-            | Restart(_)
+            | Restart
             | ReplaceData(_)
             | RotateCa(_)
             | Downgrade(_)
@@ -132,7 +132,7 @@ impl Action {
             CisBenchmark(_) | ListBackups(_) | ListChanges(_) | VerifyBackup(_) => Scope::OwnServer,
             AlarmList | Compact(_) | CreateBackup(_) | Snapshot(_) => Scope::Quorum,
             AlarmDisarm | Debug | Defrag(_) | Downgrade(_) | Install | ListClients | Maintain | Pause(_)
-            | RecoverQuorum(_) | RemoveOldData(_) | ReplaceData(_) | Restart(_) | RestoreKeys(_) | Resume
+            | RecoverQuorum(_) | RemoveOldData(_) | ReplaceData(_) | Restart | RestoreKeys(_) | Resume
             | Upgrade(_) => Scope::Members,
             Checkup
             | Health
@@ -229,7 +229,7 @@ impl Action {
             Action::RecoverQuorum(given) => recover_quorum::run(call, observed.into_seen()?, &given).await,
             Action::RemoveOldData(given) => remove_old_data::run(&observed, &given).await,
             Action::ReplaceData(given) => replace_data::run(call, observed.seen()?, &given).await,
-            Action::Restart(given) => Box::pin(restart::run(call, observed.seen()?, &given)).await,
+            Action::Restart => Box::pin(restart::run(call, observed.seen()?)).await,
             Action::Restore(given) => restore::run(call, observed.into_seen()?.world, &given).await,
             Action::RestoreKeys(given) => restore_keys::run(observed.world()?, &given, tools).await,
             Action::Resume => pause::resume(call, observed.world()?).await,

@@ -131,7 +131,7 @@ pub(crate) async fn clean_up_killed_defragmentation() {
 }
 
 /// The reserve is larger than for a full database, because the write-ahead log keeps growing.
-pub(crate) fn why_no_room_while_serving(world: &World, status: &MemberStatus) -> Option<String> {
+fn why_no_room_while_serving(world: &World, status: &MemberStatus) -> Option<String> {
     why_no_room_to_defragment(room::SPARE_BYTES, Path::new(&world.host.disk.place.data), status)
 }
 

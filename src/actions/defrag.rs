@@ -1,6 +1,6 @@
 //! `defrag`: returns unused space in the databases to the disk, for the whole cluster or for this unit's member.
 
-pub(super) mod local;
+mod local;
 pub(super) mod rolling;
 
 use anyhow::Result;
@@ -38,8 +38,6 @@ pub(super) async fn run(call: Call<'_>, seen: &Seen, given: &Parameters) -> Resu
         let advice =
             format!("requests to a member wait while this action defragments it; to avoid that: {command}");
         report.results.insert("advice".to_owned(), advice);
-        // Scripts read the command from this key, although no member goes offline.
-        report.results.insert("offline-command".to_owned(), command);
     }
     Ok(report)
 }

@@ -32,7 +32,7 @@ fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
         let file = model.etcd_config(&unit);
         assert!(file.contains("heartbeat-interval: 150"), "{unit}: {file}");
     }
-    model.run_action("etcd/1", &crate::defragmenting::RESTART);
+    model.run_action("etcd/1", &crate::defragmenting::LOCAL);
     model.configure("channel=3.5/stable").settle(3);
     for unit in model.units("etcd") {
         let version = model.etcdctl(&unit, "endpoint status -w fields");

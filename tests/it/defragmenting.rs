@@ -8,8 +8,7 @@ use crate::network::address;
 use crate::sim::{Model, SERVER_PID, wait_until};
 use crate::snapshots::fill;
 
-pub const RESTART: [&str; 2] = ["restart", "defrag=true"];
-const LOCAL: [&str; 2] = ["defrag", "local=true"];
+pub const LOCAL: [&str; 2] = ["defrag", "local=true"];
 const DATA: &str = "/var/snap/etcd/current";
 const PLANNED_STOP: &str = "/run/etcd-charm.planned-stop";
 const UNIT: &str = "etcd/1";
@@ -95,15 +94,6 @@ pub fn beside_a_slow_disk(model: &Model) {
     tracer.release();
     assert_eq!(model.shown(&leader), "active Healthy with 3 known peers", "the action updates the status");
     assert_eq!(results["members"].as_object().unwrap().len(), units.len(), "{results}");
-}
-
-/// `restart defrag=true` must replace both the server and the database file.
-pub fn after_restart(model: &Model, unit: &str) {
-    let server = model.server_pid(unit);
-    let file = created(model, unit);
-    assert!(model.run_action(unit, &RESTART)["after-bytes"].is_string());
-    assert_ne!(model.server_pid(unit), server);
-    assert_ne!(created(model, unit), file);
 }
 
 /// The identity of the database file.

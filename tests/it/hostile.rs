@@ -137,10 +137,6 @@ const STOPPED: Rows = &[
     (&["maintain"], NOT_RUNNING),
     (&["recover-quorum"], NOT_LOST),
     (&["recover-quorum", "confirm=true"], NOT_LOST),
-    (
-        &["restart", "defrag=true"],
-        Failed("etcd is not running on this unit; to start it: juju run etcd/0 restart"),
-    ),
     (&["pause"], Well),
     (&["resume"], Well),
     (&["remove-old-data", "confirm=true"], Well),

@@ -33,7 +33,7 @@ fn a_healthy_cluster_is_maintained(kind: Kind) {
     defragmenting::the_port_is_closed_and_a_killed_action_leaves_nothing(&model);
     defragmenting::another_units_action_is_no_fault_but_leaves_no_lock(&model);
     defragmenting::a_failed_port_filter_is_in_the_result(&model);
-    a_member_that_cannot_be_defragmented_is_not_restarted(&model);
+    a_member_without_room_for_a_copy_is_not_defragmented(&model);
     another_units_full_disk_is_left_alone(&model);
     model.assert_no_hook_failed();
     what_cannot_be_done_is_told(&model);
@@ -294,23 +294,23 @@ fn defragmenting_does_not_stop_clients(model: &Model) {
     assert!(advice().to_string().contains("auto_compaction_retention"));
     model.etcdctl("etcd/0", "put /registry/namespaces/kube-system new");
     assert_eq!(advice(), Value::Null, "Kubernetes will compact by itself");
-    defragmenting::on_request(model, results["offline-command"].as_str().unwrap());
-    defragmenting::after_restart(model, &leader);
+    let (_, command) = results["advice"].as_str().unwrap().split_once("to avoid that: ").unwrap();
+    defragmenting::on_request(model, command);
     writer.stop(GAP_MS);
 }
 
-/// The disk has the 128 MiB that a restart needs, but no room for a copy of the data too.
-fn a_member_that_cannot_be_defragmented_is_not_restarted(model: &Model) {
+/// The disk has the 128 MiB that must stay free, but no room for a copy of the data too.
+fn a_member_without_room_for_a_copy_is_not_defragmented(model: &Model) {
     let fill =
         "head -c 1000000 /dev/zero | tr '\\0' x > /tmp/value; for n in $(seq 8); do put /large/$n; done";
     model.shell("etcd/2", &format!("{ETCDCTL}\n{PUT}; {fill}"));
     // etcd writes to its database in batches, so the last values would still use up disk space. A snapshot ends the batch.
     model.run_action("etcd/2", &["snapshot"]);
     model.run(&["lab", "fill-disk", "etcd/2", "--free", "134000"]);
-    let server = model.server_pid("etcd/2");
-    let message = model.failing_action("etcd/2", &["restart", "defrag=true"]);
-    assert!(message.starts_with("etcd was not restarted: ") && message.contains("disk space"), "{message}");
-    assert_eq!(model.server_pid("etcd/2"), server);
+    let file = defragmenting::created(model, "etcd/2");
+    let message = model.failing_action("etcd/2", &defragmenting::LOCAL);
+    assert!(message.contains("disk space"), "{message}");
+    assert_eq!(defragmenting::created(model, "etcd/2"), file);
     model.run(&["lab", "free-disk", "etcd/2"]);
 }
 

@@ -235,7 +235,7 @@ mod long {
             model.units("etcd").iter().all(|unit| running(&model, unit).contains("etcd Version: 3.5."))
         });
         model.settle(3);
-        model.run_action("etcd/0", &crate::defragmenting::RESTART);
+        model.run_action("etcd/0", &crate::defragmenting::LOCAL);
         writer.stop(3000);
         assert!(model.status()["applications"]["etcd"]["version"].as_str().unwrap().starts_with("3.5."));
         model.assert_no_hook_failed();

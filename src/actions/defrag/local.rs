@@ -14,7 +14,7 @@ use crate::actions::cluster::own_client;
 use crate::actions::pause::{TURN_MAX, output, perform_in_turn};
 use crate::actions::report::Report;
 
-pub(in crate::actions) async fn run(call: Call<'_>, seen: &Seen) -> Result<Report> {
+pub(super) async fn run(call: Call<'_>, seen: &Seen) -> Result<Report> {
     let world = &seen.world;
     let unit = &world.unit;
     if let Some(why) = defragmentation::why_refused(world) {
@@ -51,7 +51,7 @@ pub(in crate::actions) async fn run(call: Call<'_>, seen: &Seen) -> Result<Repor
 }
 
 /// The action may run on all units at once, and this unit may be the last.
-pub(in crate::actions) fn turn_timeout(world: &World) -> Duration {
+fn turn_timeout(world: &World) -> Duration {
     let others = world.last_known().len().saturating_sub(1) as u32;
     TURN_MAX + others * patience(world.etcd.largest_database_bytes.unwrap_or(0))
 }

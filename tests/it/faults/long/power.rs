@@ -96,12 +96,12 @@ fn the_power_fails_at_every_sync_while_an_option_restarts_all_members() {
 }
 
 #[test]
-fn the_power_fails_at_every_sync_while_a_member_is_restarted_and_defragmented() {
+fn the_power_fails_at_every_sync_while_a_member_is_defragmented() {
     let model = cluster(3, &[]);
     let writer = Writer::deploy(&model);
     let members = model.member_ids(UNIT);
     for_each_sync(&model, |sync| {
-        let ending = cut_before(&model, sync, &["run", UNIT, "restart", "defrag=true", "--wait", "10m"]);
+        let ending = cut_before(&model, sync, &["run", UNIT, "defrag", "local=true", "--wait", "10m"]);
         assert_eq!(model.member_ids(UNIT), members, "the member was replaced");
         writer.wait_for(writer.acknowledged());
         ending

@@ -82,18 +82,6 @@ pub fn why_refused(w: &World) -> Option<String> {
     })
 }
 
-/// Why `restart defrag=true` is refused before its restart. Unlike a plain restart, it never interrupts writes.
-pub fn why_restart_refused(w: &World) -> Option<String> {
-    if w.members().is_some_and(|members| members.len() < 3) {
-        return Some(format!(
-            "a cluster of one or two members has no quorum during a restart; to defragment without one: \
-             juju run {} defrag local=true --wait=30m",
-            w.unit
-        ));
-    }
-    why_refused(w)
-}
-
 /// Allows `defrag local=true` to defragment this unit's member now, or says why the action has to wait.
 pub fn on_request(w: &World) -> Result<(), String> {
     if let Some(why) = why_refused(w) {
@@ -294,11 +282,10 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_the_quorum_needs_is_defragmented_but_not_restarted() {
+    fn a_member_that_the_quorum_needs_is_defragmented_too() {
         let w = fragmented(1, &three()[..2]);
         assert_eq!(crate::decide::next(&w), Next::Do(Step::Defragment));
         assert_eq!(on_request(&w), Ok(()));
-        assert!(why_restart_refused(&w).unwrap().ends_with("juju run etcd/1 defrag local=true --wait=30m"));
         assert_eq!(local_command(&w).unwrap(), "juju run etcd/0 etcd/1 defrag local=true --wait=30m");
     }
 
