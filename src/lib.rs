@@ -38,12 +38,12 @@ pub mod actions;
 mod authority_key;
 #[cfg(test)]
 mod declared;
-mod earlier_release;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub mod monitor;
 mod moving_in;
 pub mod observe;
+mod previous_release;
 pub mod publish;
 pub mod reconcile;
 mod sealing;

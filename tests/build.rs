@@ -11,8 +11,8 @@ use std::{env, fs};
 
 /// The Juju version of every kind of model that does not name another.
 const USUAL_JUJU: &str = "3.6";
-/// The oldest release of the charm to which a cluster can be refreshed back.
-const OLDEST_WAY_BACK: &str = "0.3.0";
+/// The oldest release of the charm from which a refresh converts no backups. Older ones have tests of their own.
+const OLDEST_UNCONVERTED: &str = "0.3.0";
 
 /// A version of Juju with a minor version of etcd.
 #[derive(Clone, Copy, PartialEq)]
@@ -107,12 +107,15 @@ fn minor(channel: &str) -> &str {
     channel.split_once('/').expect("a channel has the form 3.6/stable").0
 }
 
-/// The macro `tests_from_releases`.
+/// The macro `tests_from_releases`, and the release to which a cluster can be refreshed back.
 fn refreshes(releases: &[String]) -> String {
-    let oldest = releases.iter().position(|release| release == OLDEST_WAY_BACK);
+    let oldest = releases.iter().position(|release| release == OLDEST_UNCONVERTED);
     let mut tests = String::new();
-    for release in &releases[oldest.expect("scripts/releases lacks OLDEST_WAY_BACK")..] {
+    for release in &releases[oldest.expect("scripts/releases lacks OLDEST_UNCONVERTED")..] {
         tests += &test(&format!("from_{release}"), &format!("{release:?}"));
     }
-    format!("macro_rules! tests_from_releases {{ () => {{ {tests} }}; }}\n")
+    let previous = releases.last().expect("scripts/releases has no release");
+    format!(
+        "macro_rules! tests_from_releases {{ () => {{ {tests} }}; }}\npub const PREVIOUS_RELEASE: &str = {previous:?};\n"
+    )
 }

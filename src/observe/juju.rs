@@ -122,7 +122,6 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
         unread,
         model: context.model_uuid.clone().unwrap_or_default(),
         zone: context.zone.clone(),
-        ran_earlier_release: crate::earlier_release::has_run(context),
         model_name: context.model_name.clone().unwrap_or_default(),
     };
     Ok(Facts {

@@ -28,7 +28,7 @@ fn log_change(status: &LastStatus) {
     }
 }
 
-/// Whether any release has recorded a status since the machine booted.
+/// Whether a status has been recorded since the machine booted.
 pub fn exists() -> bool {
     std::path::Path::new(FILE).exists()
 }

@@ -6,6 +6,7 @@
 //! everything again. The same applies after a boot, and when the charm, Juju's version or the unit's agent
 //! has changed.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
@@ -15,7 +16,6 @@ use etcd_charm_ports::juju::{Answers, Context, Memory, Tools};
 use serde::{Deserialize, Serialize};
 
 use super::consumer_hook::FullRun;
-use crate::earlier_release::FileIdentity;
 
 /// Lost at every boot. The databags in it contain keys, so the services' sandboxes hide its directory.
 const NOTE: &str = "/run/etcd-charm.secrets/answers";
@@ -57,10 +57,16 @@ impl Note {
     }
 }
 
+/// Text that differs if the file was created again.
+fn file_identity(path: &Path) -> Option<String> {
+    let file = std::fs::symlink_metadata(path).ok()?;
+    Some(format!("{} {}.{}", file.ino(), file.ctime(), file.ctime_nsec()))
+}
+
 /// What a note belongs to, as text: if any of it has changed, the note is void.
 fn bound(context: &Context) -> String {
-    let charm = FileIdentity::of(&context.charm_dir.join("dispatch"));
-    let agent = context.charm_dir.parent().and_then(|home| FileIdentity::of(&home.join(AGENT_SOCKET)));
+    let charm = file_identity(&context.charm_dir.join("dispatch"));
+    let agent = context.charm_dir.parent().and_then(|home| file_identity(&home.join(AGENT_SOCKET)));
     format!("{:?}", (&context.unit, &context.model_uuid, &context.juju, charm, agent))
 }
 

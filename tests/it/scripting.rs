@@ -59,6 +59,7 @@ mod long {
 
     use super::*;
     use crate::sim::{given, released_charm};
+    use crate::versions::PREVIOUS_RELEASE;
 
     fn refresh(model: &Model, charm: &Path, units: usize) {
         model.run(&["refresh", "etcd", "--path", &charm.display().to_string()]);
@@ -89,12 +90,19 @@ mod long {
     }
 
     #[test]
-    fn the_applications_status_does_not_freeze_after_a_refresh_back_to_0_9_0_and_forward() {
-        let model = cluster(PRESENT, 1, &[]);
-        model.settle(1);
-        refresh(&model, &released_charm("0.9.0"), 1);
-        model.reboot("etcd/0").settle(1);
-        refresh(&model, &given("ETCD_CHARM"), 1);
-        the_application_follows_an_invalid_option(&model, 1);
+    fn juju_keeps_the_applications_status_if_a_machine_is_down_during_a_refresh_or_a_step_back() {
+        let model = Model::new(PRESENT);
+        let previous = released_charm(PREVIOUS_RELEASE);
+        model.deploy_etcd_from(&previous, "etcd", 3, &["--config", "certificate_authority=internal"]);
+        model.settle(3);
+        for charm in [given("ETCD_CHARM"), previous] {
+            model.kill_machines(["etcd/2"]);
+            model.run(&["refresh", "etcd", "--path", &charm.display().to_string()]);
+            model.start_machines(["etcd/2"]).settle(3);
+            the_application_shows_a_paused_follower(&model);
+            model.check_all().settle(3);
+        }
+        model.reboot("etcd/0").settle(3);
+        the_application_shows_a_paused_follower(&model);
     }
 }

@@ -12,7 +12,7 @@
 //!
 //! Each generated macro creates tests that call the function `scenario` of its module. `tests_on!(KIND)` and
 //! `tests_on!(KINDS except KIND)` pass it a kind of model, and `tests_on_upgrade_path!()` an index in `UPGRADE_PATH`.
-//! `tests_from_releases!()` passes it each version in `scripts/releases` to which a cluster can be refreshed back.
+//! `tests_from_releases!()` passes it each version in `scripts/releases` since 0.3.0.
 
 include!(concat!(env!("OUT_DIR"), "/versions.rs"));
 

@@ -153,8 +153,6 @@ pub struct JujuFacts {
     pub model_name: String,
     /// The availability zone of this unit's machine, if its cloud has any.
     pub zone: Option<String>,
-    /// A release that sets the application's status, 0.9.0 or earlier, may have run on this unit.
-    pub ran_earlier_release: bool,
 }
 
 /// Juju leadership. It never means that this unit may start a cluster.

@@ -288,6 +288,7 @@ mod long {
     use super::*;
     use crate::sim::{given, released_charm};
 
+    /// The last release without a built-in store.
     const PREVIOUS_RELEASE: &str = "0.11.0";
 
     fn refresh(model: &Model, charm: &std::path::Path) {

@@ -1,5 +1,5 @@
-//! A cluster that uses no new option can be refreshed back to an earlier release, and a refresh finishes the changes
-//! that such a release has begun.
+//! A refresh from an earlier release keeps the backups, and finishes the changes that the release has begun. A cluster
+//! that uses no new option can be refreshed back to the previous release.
 
 mod long {
     use std::collections::BTreeSet;
@@ -10,10 +10,11 @@ mod long {
     use crate::backups::truth::{UNIT, await_health, checked, now, store};
     use crate::sim::{Bucket, Model, RESTART_MS, Writer, given, released_charm, wait_until};
     use crate::upgrading::version;
+    use crate::versions::PREVIOUS_RELEASE;
     use crate::{OLD_ETCD, PRESENT};
 
-    mod a_cluster_is_refreshed_and_refreshed_back_under_load_with_its_backups {
-        use super::refresh_and_refresh_back as scenario;
+    mod a_cluster_is_refreshed_under_load_with_its_backups {
+        use super::refresh_under_load as scenario;
 
         crate::versions::tests_from_releases!();
     }
@@ -39,7 +40,7 @@ mod long {
         }
     }
 
-    fn refresh_and_refresh_back(release: &str) {
+    fn refresh_under_load(release: &str) {
         let model = Model::new(PRESENT);
         let released = released_charm(release);
         model.deploy_easyrsa();
@@ -56,7 +57,8 @@ mod long {
         assert!(released_keys.contains("list-backups.output"), "{released_keys:?}");
 
         let (mut revisions, mut heartbeat_ms) = (vec![put(&model, "state first")], 100);
-        for charm in [given("ETCD_CHARM"), released] {
+        let step_back = (release == PREVIOUS_RELEASE).then_some(released);
+        for charm in [given("ETCD_CHARM")].into_iter().chain(step_back) {
             model.run(&["refresh", "etcd", "--path", &charm.display().to_string()]);
             model.settle(3);
             assert_eq!(checked(&model, &model.leader(), &[&early_time]), Ok(early_revision.clone()));
@@ -78,7 +80,7 @@ mod long {
         writer.stop(RESTART_MS);
         assert_eq!(model.member_ids(UNIT), members);
 
-        // The earlier release reads all that both have written to the store.
+        // The last charm reads all that both have written to the store.
         let last = put(&model, "state last");
         model.await_backups(UNIT, &format!("to {last},"));
         await_health(&model, UNIT, "ok");
@@ -86,29 +88,6 @@ mod long {
             assert_eq!(checked(&model, &model.leader(), &[&format!("revision={revision}")]), Ok(revision));
         }
         model.run_action(UNIT, &["verify-backup"]);
-        model.assert_no_hook_failed();
-    }
-
-    /// 0.4.0 always has a client pair of the server CA, and such a cluster has never asked for one.
-    #[test]
-    fn a_new_cluster_with_its_own_client_ca_goes_back_to_0_4_0() {
-        let model = Model::new(PRESENT);
-        model.deploy_easyrsa();
-        model.deploy_etcd_with(3, &["--config", "client_authority=own"]);
-        model.integrate("etcd", "easyrsa").settle(3);
-        let writer = Writer::deploy(&model);
-        let charms = [released_charm("0.4.0"), given("ETCD_CHARM")];
-        for (charm, heartbeat_ms) in charms.iter().zip([110, 120]) {
-            model.run(&["refresh", "etcd", "--path", &charm.display().to_string()]);
-            model.settle(3);
-            model.configure(&format!("heartbeat_interval={heartbeat_ms}")).settle(3);
-            writer.wait_for(writer.acknowledged() + 20);
-            // The unit's own pair has all rights, and must not be taken for the one that clients share.
-            let record = model.shell(UNIT, "cat /var/lib/etcd-charm/gates.json");
-            let own = model.shell(UNIT, "sed -n 2p /var/snap/etcd/common/client.key");
-            assert!(!record.contains(own.trim()));
-        }
-        writer.stop(RESTART_MS);
         model.assert_no_hook_failed();
     }
 

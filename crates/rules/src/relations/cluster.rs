@@ -64,8 +64,6 @@ pub struct UnitRecord {
     pub sees_quorum: bool,
     /// `sees-future-ca`: one of the charm's CAs is not valid yet by its clock.
     pub sees_future_ca: bool,
-    /// `ran-earlier-release`: a release that sets the application's status may have run on this unit.
-    pub ran_earlier_release: bool,
     /// `member-data`: it was a member, and nothing is left of its data, or only an earlier state.
     pub is_data_lost: bool,
     /// `member-damage`: what is wrong with its data, which can therefore not serve.
@@ -193,7 +191,6 @@ impl UnitRecord {
             inquiry: text(INQUIRY).and_then(|number| number.parse().ok()),
             sees_quorum: text("sees-quorum").is_some(),
             sees_future_ca: text("sees-future-ca").is_some(),
-            ran_earlier_release: text("ran-earlier-release").is_some(),
             is_data_lost: text("member-data").is_some(),
             is_paused: text(PAUSED).is_some(),
             damage: text("member-damage"),
@@ -256,7 +253,6 @@ impl UnitRecord {
             (LOG.to_owned(), self.log.as_ref().map(ToString::to_string)),
             (INQUIRY.to_owned(), self.inquiry.map(|number| number.to_string())),
             ("sees-future-ca".to_owned(), self.sees_future_ca.then(|| "yes".to_owned())),
-            ("ran-earlier-release".to_owned(), self.ran_earlier_release.then(|| "yes".to_owned())),
             ("sees-quorum".to_owned(), self.sees_quorum.then(|| "yes".to_owned())),
             ("member-data".to_owned(), self.is_data_lost.then(|| "lost".to_owned())),
             ("member-damage".to_owned(), self.damage.clone()),
@@ -401,7 +397,6 @@ mod tests {
             inquiry: Some(2),
             sees_quorum: true,
             sees_future_ca: true,
-            ran_earlier_release: true,
             is_data_lost: true,
             is_paused: true,
             next_peer_url: Some("https://10.0.0.1:2390".into()),

@@ -19,9 +19,6 @@ enum Source {
 }
 
 fn source(w: &World) -> Source {
-    if w.ran_earlier_release || w.peers.all().any(|peer| peer.record.ran_earlier_release) {
-        return Source::SetByLeader;
-    }
     if let Some(recorded) = w.peers.application.get(KEY) {
         return recorded.parse().unwrap_or(Source::SetByLeader);
     }
@@ -66,11 +63,7 @@ mod tests {
 
     #[test]
     fn the_leader_sets_the_status_once_an_earlier_release_may_have_done_so() {
-        let mut here = recorded(Some("derived"));
-        here.ran_earlier_release = true;
-        let mut elsewhere = recorded(Some("derived"));
-        elsewhere.peers.units.values_mut().next().unwrap().record.ran_earlier_release = true;
-        for mut w in [here, elsewhere, recorded(None), recorded(Some("set-by-leader")), recorded(Some("?"))] {
+        for mut w in [recorded(None), recorded(Some("set-by-leader")), recorded(Some("?"))] {
             assert!(is_set_here(&w));
             assert_eq!(record(&w)[KEY].as_deref(), Some("set-by-leader"));
             w.juju.leadership = Leadership::Follower;

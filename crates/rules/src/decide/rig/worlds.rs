@@ -67,7 +67,6 @@ pub fn first_hook(number: u32) -> World {
     let address = format!("10.0.0.{}", number + 1);
     let juju = JujuFacts {
         secrets: Default::default(),
-        ran_earlier_release: false,
         unit: unit.clone(),
         event: Event::Look("install".into()),
         version: "3.6.0".parse().unwrap(),
@@ -380,7 +379,6 @@ pub fn peer_of(unit: &etcd_charm_ports::juju::UnitName) -> Peer {
             inquiry: None,
             sees_quorum: false,
             sees_future_ca: false,
-            ran_earlier_release: false,
             defrag_limit_bytes: None,
             defragmented_full_s: None,
             is_data_lost: false,

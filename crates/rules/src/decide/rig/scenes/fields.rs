@@ -30,7 +30,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(w => World { juju, authority, storage, host, etcd, attempts, now_s, machine_up_s, booted_s }),
         texts!(&w.juju => JujuFacts {
             event, unit, version, leadership, options, proxies, addresses, peers, related, unread, model,
-            model_name, secrets, zone, ran_earlier_release,
+            model_name, secrets, zone,
         }),
         texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, unlisted_peer, hostname }),
         texts!(&w.peers => Peers {

@@ -63,7 +63,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 48] = [
+pub(super) const TOLD: [Twist; 47] = [
     twist("the cluster has a built-in store by default", |w| {
         w.juju.peers.cluster.is_protected_by_default = true
     }),
@@ -72,7 +72,6 @@ pub(super) const TOLD: [Twist; 48] = [
         w.host.daemons.built_in.folders = Some(vec![own, "other-1".into()]);
         w.host.daemons.built_in.record = BuiltInRecord { is_replaced: true, retired_s: Some(0) };
     }),
-    twist("an earlier release has run on this unit", |w| w.juju.ran_earlier_release = true),
     twist("the other units have rejected a configuration", |w| {
         for peer in w.juju.peers.units.values_mut() {
             peer.record.refused_config = Some(Refusal::new("debug", "it ended"));
