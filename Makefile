@@ -42,7 +42,7 @@ ifeq ($(filter test-one,$(MAKECMDGOALS))$(TEST),test-one)
 $(error name the test: make test-one TEST=NAME)
 endif
 
-.PHONY: help setup basics machines charm dist sim image quick demo format lint unit check doc test test-all test-rest
+.PHONY: help setup machines charm dist sim image quick demo format lint unit check doc test test-all test-rest
 .PHONY: integration test-one test-versions test-full released faults deny advisories fuzz release-check bench clean
 # Each target needs the processors for itself, and set-up comes first.
 .NOTPARALLEL:
@@ -56,8 +56,6 @@ needs-%:
 	@scripts/setup $*
 
 setup: needs-test-all ## install everything that make test-all needs (each target also installs its own prerequisites)
-
-basics: needs-demo
 
 # Targets that cannot do without juju-sim's machines find that out before they install or compile anything.
 machines:

@@ -54,7 +54,7 @@ impl Exec {
         }
         let script = match self.command.as_slice() {
             [script] => script.clone(),
-            words => words::shell_quoted(words),
+            words => words::shell_quoted(words)?,
         };
         let command = vec!["/bin/bash".to_owned(), "-c".to_owned(), script];
         let mut results = Map::new();

@@ -64,16 +64,11 @@ pub fn join_wait(mut words: Vec<OsString>) -> Vec<OsString> {
     words
 }
 
-/// Joins words so that a shell splits them into exactly the same words.
-pub fn shell_quoted(words: &[String]) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@%+,".contains(c);
-    let quote = |word: &String| {
-        if !word.is_empty() && word.chars().all(plain) {
-            return word.clone();
-        }
-        format!("'{}'", word.replace('\'', r"'\''"))
-    };
-    words.iter().map(quote).collect::<Vec<_>>().join(" ")
+/// Joins words so that a shell splits them into exactly the same words. As in Juju, `NAME=value` stays an assignment.
+pub fn shell_quoted(words: &[String]) -> Result<String> {
+    let quote =
+        |word: &String| Ok(word.split('=').map(shlex::try_quote).collect::<Result<Vec<_>, _>>()?.join("="));
+    Ok(words.iter().map(quote).collect::<Result<Vec<_>>>()?.join(" "))
 }
 
 #[cfg(test)]
@@ -103,8 +98,9 @@ mod tests {
     #[test]
     fn quoted_words_survive_a_shell() {
         let words: Vec<String> =
-            ["printf", "%s|", "it's", "", "a b", "$HOME", "x\ny", "*"].map(ToOwned::to_owned).into();
-        let output = std::process::Command::new("sh").arg("-c").arg(shell_quoted(&words)).output().unwrap();
+            ["A=b c", "printf", "%s|", "it's", "", "a b", "$HOME", "x\ny", "*"].map(ToOwned::to_owned).into();
+        let output =
+            std::process::Command::new("sh").arg("-c").arg(shell_quoted(&words).unwrap()).output().unwrap();
         assert_eq!(String::from_utf8(output.stdout).unwrap(), "it's||a b|$HOME|x\ny|*|");
     }
 }
