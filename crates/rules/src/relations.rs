@@ -29,6 +29,8 @@ pub mod retired;
 pub mod rollout;
 pub mod s3;
 pub mod spelling;
+#[cfg(test)]
+mod stored_names;
 
 pub use databag::{PLAIN, changes, is_plain};
 pub use description::{Description, PairIn, Part, Role};
