@@ -2,7 +2,6 @@
 
 use etcd_charm_backups::comparison;
 use etcd_charm_ports::etcd::MemberId;
-use etcd_charm_rules::decide::members::outvoted::why_not_outvoted;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::comparison::{Comparison, Verdict};
@@ -37,7 +36,7 @@ pub(super) async fn on_sign(world: &World) -> Result<(), StepError> {
 
 /// Fails unless a fresh comparison lets a hook replace this member.
 pub(super) async fn confirm_outvoted(member: MemberId, world: &World) -> Result<(), StepError> {
-    match why_not_outvoted(&compare(world).await?, member) {
+    match compare(world).await?.why_not_outvoted(member) {
         Some(why) => Err(StepError::Failed(why)),
         None => Ok(()),
     }

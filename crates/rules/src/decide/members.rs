@@ -7,7 +7,7 @@ mod first_start;
 pub(crate) mod healing;
 pub mod leaving;
 pub(crate) mod membership;
-pub mod outvoted;
+pub(crate) mod outvoted;
 pub mod pause_plan;
 pub(crate) mod paused;
 pub(crate) mod set_back;

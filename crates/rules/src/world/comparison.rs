@@ -127,6 +127,28 @@ impl Comparison {
         }
     }
 
+    /// Why this comparison does not let a hook replace the `own` member.
+    pub fn why_not_outvoted(&self, own: MemberId) -> Option<String> {
+        for (member, answer) in &self.0 {
+            match answer {
+                Err(why) => return Some(format!("{} could not be compared: {why}", member.name)),
+                Ok(answer) if member.id == own && answer.contents == Contents::Ahead => {
+                    return Some(
+                        "it has more revisions than the others, and so may be the only one with some writes"
+                            .to_owned(),
+                    );
+                }
+                Ok(_) => {}
+            }
+        }
+        match self.verdict() {
+            Verdict::Diverged(Divergence::Odd(odd)) if odd == [own].into() => None,
+            Verdict::Diverged(_) => Some("it is not the only member whose data differs".to_owned()),
+            Verdict::Same => Some("all members have the same data again".to_owned()),
+            Verdict::Unknown(why) => Some(why),
+        }
+    }
+
     /// A line for each voter.
     pub fn lines(&self) -> String {
         let lines = self.0.iter().map(|(member, answer)| match answer {

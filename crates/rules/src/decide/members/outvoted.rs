@@ -4,14 +4,12 @@
 //! Invariants: a hook gives data up only after a fresh comparison in which every other voter has the same, different
 //! data; only while nothing else is under way; and within the limit of once a day that damaged members have.
 
-use etcd_charm_ports::etcd::MemberId;
-
 use super::{divergence, healing};
 use crate::decide::data::storage;
 use crate::decide::{Next, ca_change};
 use crate::event::Event;
 use crate::step::{Removal, Step};
-use crate::world::comparison::{Comparison, Contents, Divergence, Verdict};
+use crate::world::comparison::Divergence;
 use crate::world::{TrackedChannel, World};
 
 /// Removes this unit's member if the recorded finding names it alone. The step compares the members again first, and the
@@ -49,37 +47,15 @@ fn changes_version(w: &World) -> bool {
         || matches!(w.host.software.tracked_channel, TrackedChannel::Another { .. })
 }
 
-/// Why this fresh comparison does not let a hook replace the `own` member.
-pub fn why_not_outvoted(comparison: &Comparison, own: MemberId) -> Option<String> {
-    for (member, answer) in &comparison.0 {
-        match answer {
-            Err(why) => return Some(format!("{} could not be compared: {why}", member.name)),
-            Ok(answer) if member.id == own && answer.contents == Contents::Ahead => {
-                return Some(
-                    "it has more revisions than the others, and so may be the only one with some writes"
-                        .to_owned(),
-                );
-            }
-            Ok(_) => {}
-        }
-    }
-    match comparison.verdict() {
-        Verdict::Diverged(Divergence::Odd(odd)) if odd == [own].into() => None,
-        Verdict::Diverged(_) => Some("it is not the only member whose data differs".to_owned()),
-        Verdict::Same => Some("all members have the same data again".to_owned()),
-        Verdict::Unknown(why) => Some(why),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use etcd_charm_ports::etcd::{Alarm, AlarmKind, Hash};
+    use etcd_charm_ports::etcd::{Alarm, AlarmKind, Hash, MemberId};
 
     use super::*;
     use crate::decide::next;
     use crate::decide::rig::worlds::{done, member, settled, three};
     use crate::state::healed::Healed;
-    use crate::world::comparison::Answer;
+    use crate::world::comparison::{Answer, Comparison, Contents};
     use crate::world::{Health, KeptCopy, Reading};
 
     const OWN: MemberId = MemberId(101);
@@ -119,7 +95,7 @@ mod tests {
             let answer = |contents| Answer { version: "3.5.16".parse().unwrap(), contents };
             let answers = contents.iter().cloned().map(|contents| contents.map(answer));
             let comparison = Comparison((0..).map(|number| member(number, false)).zip(answers).collect());
-            why_not_outvoted(&comparison, OWN).is_none()
+            comparison.why_not_outvoted(OWN).is_none()
         };
         assert!(is_outvoted(&[hashed(1), hashed(2), hashed(1)]));
         assert!(is_outvoted(&[hashed(1), Ok(Contents::Behind), hashed(1)]));

@@ -9,7 +9,7 @@ use super::following;
 use super::model::Model;
 use super::observing::machine_at;
 use super::raft::{Entry, Machine};
-use crate::decide::members::{divergence, outvoted};
+use crate::decide::members::divergence;
 use crate::state::healed::Healed;
 use crate::step::StepError;
 use crate::world::World;
@@ -72,8 +72,8 @@ impl Model {
     /// The comparison and the record before a hook removes its outvoted member, and the oracle's view of that removal.
     pub fn confirm_outvoted(&mut self, member: MemberId, w: &World) -> Outcome {
         let comparison = self.compare_for(w).ok_or(StepError::Failed("no quorum".into()))?;
-        if let Some(why) = outvoted::why_not_outvoted(&comparison, member)
-            .filter(|_| self.bug != Some(Bug::TrustsOldFinding))
+        if let Some(why) =
+            comparison.why_not_outvoted(member).filter(|_| self.bug != Some(Bug::TrustsOldFinding))
         {
             return Err(StepError::Failed(why));
         }
