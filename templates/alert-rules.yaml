@@ -169,7 +169,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ or $labels.juju_unit $labels.instance }} reports a {{ $labels.alarm_type }} alarm."
+          # The alarms with which a restore blocks writes have these made-up member IDs.
+          summary: >-
+            {{ or $labels.juju_unit $labels.instance }} {{ if match "^fe9ce00[01]" $labels.server_id }}rejects writes until a
+            restore has finished{{ else }}reports a {{ $labels.alarm_type }} alarm{{ end }}.
       - alert: EtcdDiskFilling
         expr: |-
           etcd_charm_disk_free_bytes{juju_application="etcd"} < etcd_charm_disk_reserve_bytes{juju_application="etcd"}

@@ -122,6 +122,8 @@ impl Attached {
             let described = etcd::describe(&attached.database());
             attached.contents =
                 described.context("the file is damaged or is not an etcd snapshot; attach another one")?;
+            // An earlier restore's hold is left out, and is none of the operator's concern.
+            attached.contents.alarms.retain(|alarm| !alarm.is_hold());
             attached.users_warning = attached.compare_users(world).await?;
         }
         if attached.rebuilt.is_none() {

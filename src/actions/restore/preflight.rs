@@ -75,7 +75,8 @@ pub(super) async fn run(world: &World, attached: &Attached, v2_store: &V2Store, 
             warnings.push(format!(
                 "{keys}, so the restore deletes them; only snapshot keys-version=v2 saves them"
             ));
-        } else if plan.serves_v2 && attached.v2_store().is_none() && *v2_store != V2Store::Empty {
+        } else if plan.serves_v2 && attached.v2_store().is_none() {
+            // Keys whose names begin with an underscore cannot be listed, so a store that looks empty may have some.
             warnings.push("the v2 store will be empty, because only v3 keys are restored".to_owned());
         }
         if !affected_clients.is_empty() {

@@ -75,8 +75,8 @@ pub enum Error {
     /// The request exceeds the server's size limit, and has had no effect.
     #[error("cannot write: the request is too large for etcd's max-request-bytes")]
     RequestTooLarge,
-    /// Members disagree about the data.
-    #[error("cannot write: members disagree about the data (CORRUPT)")]
+    /// A CORRUPT alarm is raised: a restore has set it, or members disagree about the data.
+    #[error("cannot write: an alarm blocks all writes; juju status shows the cause")]
     Corrupt,
     /// Only the raft leader can do this.
     #[error("cannot transfer raft leadership: this member is not the raft leader")]

@@ -16,6 +16,15 @@ pub struct KeptCopy {
     pub is_near: bool,
 }
 
+impl Kept {
+    /// The data of the first member that was removed at this time or later (Unix time, in seconds).
+    pub fn of_member_removed_since(&self, at_s: u64) -> Option<&KeptCopy> {
+        let since = etcd_charm_ports::times::rfc_3339(at_s).replace(['-', ':'], "");
+        let later = self.copies.iter().filter(|copy| copy.removal_time().is_some_and(|time| *time >= *since));
+        later.min_by_key(|copy| copy.removal_time())
+    }
+}
+
 impl KeptCopy {
     /// Whether a hook moves this copy out of the directory that snapd copies at every refresh.
     pub fn will_be_moved(&self) -> bool {
@@ -24,7 +33,12 @@ impl KeptCopy {
 
     /// Whether it is the data of a member that the cluster no longer has. Only its name records that.
     pub fn is_of_removed_member(&self) -> bool {
-        self.path.contains(&format!("/member.{}-", SetAside::MemberRemoved.label()))
+        self.removal_time().is_some()
+    }
+
+    /// For the data of such a member, the time in its name, such as `20270105T165138Z`.
+    fn removal_time(&self) -> Option<&str> {
+        Some(self.path.rsplit_once(&format!("/member.{}-", SetAside::MemberRemoved.label()))?.1)
     }
 }
 

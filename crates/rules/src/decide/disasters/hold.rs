@@ -24,15 +24,17 @@ pub(super) fn plan(w: &World) -> Option<Hold> {
 fn for_other_voters(w: &World) -> Option<Hold> {
     let voters = Vec::from_iter(wording::voters(w.members()?));
     let quorum = quorum(voters.len());
-    // Only a unit's hook would stop a member, so one without a unit is not awaited.
-    let others = Vec::from_iter(voters.into_iter().filter_map(|voter| Some((other_unit(w, voter)?, voter))));
-    let healthy = others.iter().filter(|(_, voter)| w.is_healthy(voter.id));
-    if healthy.count() < quorum {
+    let healthy =
+        Vec::from_iter(voters.iter().filter(|voter| voter.name != w.member_name() && w.is_healthy(voter.id)));
+    if healthy.len() < quorum {
         return None;
     }
+    // No hook stops a member without a unit, so that many fewer of the others complete the quorum.
+    let without_unit = healthy.iter().filter(|voter| other_unit(w, voter).is_none()).count();
+    let needed = quorum.checked_sub(without_unit).filter(|needed| *needed > 0)?;
     // A voter that is down may return before its unit has run a hook.
-    let awaited = others.iter().map(|(unit, _)| unit.number()).collect();
-    Some(Hold { quorum: quorum.try_into().ok()?, awaited })
+    let awaited = voters.iter().filter_map(|voter| other_unit(w, voter)).map(UnitName::number).collect();
+    Some(Hold { quorum: needed.try_into().ok()?, awaited })
 }
 
 fn other_unit<'a>(w: &'a World, member: &Member) -> Option<&'a UnitName> {
@@ -75,7 +77,9 @@ pub fn why_not_disarm(w: &World) -> Option<String> {
     let refusal = "nothing was changed: a restore has replaced this member's cluster, so any write that it accepted \
         would be lost; this unit will rejoin in its next hook";
     if w.hold().is_none() {
-        return Some(refusal.to_owned());
+        return Some(format!(
+            "{refusal}; if the restored cluster rejects writes, run this action on the unit that restored it"
+        ));
     }
     let remedy = Remedy::LiftHold(serving_unit(w).clone());
     Some(format!("{refusal}; to let the restored cluster accept writes now: {remedy}"))
@@ -116,6 +120,14 @@ mod tests {
         assert_eq!((planned(1, &[]), planned(2, &[]), planned(3, &[2])), (None, None, None));
         assert_eq!(planned(3, &[0]), Some(Hold { quorum: 2, awaited: [1, 2].into() }));
         assert_eq!(planned(5, &[4]), Some(Hold { quorum: 3, awaited: [1, 2, 3, 4].into() }));
+    }
+
+    #[test]
+    fn a_voter_without_a_unit_counts_towards_the_old_quorum() {
+        let mut w = settled(0, &voters(5));
+        w.peers.units.retain(|unit, _| unit.number() != 4);
+        w.peers.expected.as_mut().unwrap().retain(|unit| unit.number() != 4);
+        assert_eq!(plan(&w), Some(Hold { quorum: 2, awaited: [1, 2, 3].into() }));
     }
 
     #[test]

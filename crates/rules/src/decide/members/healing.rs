@@ -5,8 +5,6 @@
 //!
 //! Only etcd's own messages count as a sign of damage, not any failure.
 
-use std::path::Path;
-
 use etcd_charm_ports::etcd::Member;
 
 use crate::decide::wording::utc;
@@ -95,10 +93,8 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     if !healed.was_outvoted {
         return Some(Warning::Healed { at });
     }
-    // The names of these copies differ only in their time.
-    let copies = w.host.disk.kept.copies.iter().filter(|copy| copy.is_of_removed_member());
-    let newest = copies.max_by_key(|copy| Path::new(&copy.path).file_name());
-    let old_data = newest.map_or("has been deleted".to_owned(), |copy| format!("is in {}", copy.path));
+    let copy = w.host.disk.kept.of_member_removed_since(healed.at_s);
+    let old_data = copy.map_or("has been deleted".to_owned(), |copy| format!("is in {}", copy.path));
     Some(Warning::Outvoted { at, old_data })
 }
 

@@ -74,8 +74,8 @@ mod tests {
         let obstacles: [fn(&mut World); 8] = [
             |w| w.event = Event::Action("checkup".into()),
             |w| w.etcd.alarms = Reading::Known(vec![Alarm { member: None, kind: AlarmKind::Corrupt }]),
-            |w| drop(w.etcd.health.insert(MemberId(102), Health::Lagging)),
-            |w| drop(w.etcd.versions.insert(MemberId(102), "3.6.1".parse().unwrap())),
+            |w| w.etcd.health.extend([(MemberId(102), Health::Lagging)]),
+            |w| w.etcd.versions.extend([(MemberId(102), "3.6.1".parse().unwrap())]),
             |w| w.host.software.tracked_channel = TrackedChannel::Another { offer: None },
             |w| w.peers.leaving = [w.unit.sibling(2)].into(),
             |w| w.etcd.divergence = Some(Divergence::Odd([OWN, MemberId(102)].into())),
@@ -111,12 +111,11 @@ mod tests {
     fn the_warning_says_where_the_replaced_data_is() {
         let mut w = settled(1, &three());
         w.host.member.healed = Some(Healed::outvoted(MemberId(7), w.now_s));
-        let kept = |path: &str| KeptCopy { path: path.to_owned(), bytes: 1, is_near: true };
-        let label = crate::world::SetAside::MemberRemoved.label();
-        w.host.disk.kept.copies =
-            vec![kept(&format!("/b/member.{label}-1")), kept(&format!("/a/member.{label}-2"))];
+        let path = |year| format!("/kept/member.removed-{year}0105T165138Z");
+        let kept = |year| KeptCopy { path: path(year), bytes: 1, is_near: true };
+        w.host.disk.kept.copies = [1960, 2099, 2098].map(kept).into();
         let told = done(next(&w)).message;
-        assert!(told.contains(&format!("the old data is in /a/member.{label}-2; ")), "{told}");
+        assert!(told.contains(&format!("the old data is in {}; ", path(2098))), "{told}");
         assert!(told.contains("may contain the wrong data: run the create-backup action"), "{told}");
     }
 }
