@@ -101,8 +101,8 @@ pub fn needs_old_records(w: &World) -> bool {
 
 /// The runbook: the first phase with an answer decides.
 pub fn next(w: &World) -> Next {
-    let next = if w.is_outdated() { bring_along(w) } else { manage(w) };
-    let next = next.unwrap_or_else(|| status::next(w));
+    let next = if w.is_outdated() { upgrade_outdated(w) } else { manage(w) };
+    let next = next.unwrap_or_else(|| status::final_status(w));
     let next = deleted::keep_running(w, &next)
         .or_else(|| paused::postpone(w, &next))
         .or_else(|| divergence::postpone(w, &next))
@@ -118,37 +118,37 @@ fn manage(w: &World) -> Option<Next> {
     guard(w)
         .or_else(|| paused::end_if_void(w))
         .or_else(|| leave(w))
-        .or_else(|| paused::next(w))
+        .or_else(|| paused::stay_paused(w))
         .or_else(|| prepare(w))
         .or_else(|| serve(w))
         .or_else(|| no_space::track_unhealthy_members(w))
-        .or_else(|| no_space::next(w))
+        .or_else(|| no_space::end_alarm(w))
         .or_else(|| change(w))
         .or_else(|| tidy_up(w))
 }
 
 /// While some member runs an older etcd: only those rules of the phases below that keep the data safe, keep the member
 /// running, and upgrade it. See `versions::outdated`.
-fn bring_along(w: &World) -> Option<Next> {
+fn upgrade_outdated(w: &World) -> Option<Next> {
     let has_certificates = w.host.tls.credentials.is_some();
-    ownership::next(w)
-        .or_else(|| inherited::kicker(w))
+    ownership::refuse_foreign_data(w)
+        .or_else(|| inherited::remove_restart_service(w))
         .or_else(|| set_back::stop(w))
         .or_else(|| port_trust::update_revocation_list(w))
         .or_else(|| paused::end_if_void(w))
         .or_else(|| leave(w))
-        .or_else(|| paused::next(w))
+        .or_else(|| paused::stay_paused(w))
         .or_else(|| provide(w))
-        .or_else(|| if has_certificates { None } else { certificates::next(w) })
-        .or_else(|| storage::data(w))
+        .or_else(|| if has_certificates { None } else { certificates::obtain_or_renew(w) })
+        .or_else(|| storage::claim_and_clean_up(w))
         .or_else(|| ownership::claim(w))
         .or_else(|| storage::why_not_start(w))
-        .or_else(|| set_back::next(w))
-        .or_else(|| etcd_users::next(w))
-        .or_else(|| membership::next(w))
+        .or_else(|| set_back::move_data_aside(w))
+        .or_else(|| etcd_users::block_if_locked_out(w))
+        .or_else(|| membership::join_or_start(w))
         .or_else(|| versions::outdated::spell_out_v2(w))
-        .or_else(|| upgrade::next(w))
-        .or_else(|| attached_snap::next(w))
+        .or_else(|| upgrade::follow_channel(w))
+        .or_else(|| attached_snap::upgrade_in_turn(w))
         .or_else(|| snapd::hold(w))
         .or_else(|| ownership::record(w))
 }
@@ -157,18 +157,18 @@ fn bring_along(w: &World) -> Option<Next> {
 /// server on outdated data stops, the revocation list is there, checks and metrics follow their agents, and the backups
 /// their store. A deleted database is written again, and a sign of diverged data is followed up.
 fn guard(w: &World) -> Option<Next> {
-    ownership::next(w)
-        .or_else(|| inherited::kicker(w))
+    ownership::refuse_foreign_data(w)
+        .or_else(|| inherited::remove_restart_service(w))
         .or_else(|| set_back::stop(w))
         .or_else(|| port_trust::update_revocation_list(w))
-        .or_else(|| deleted::next(w))
+        .or_else(|| deleted::rewrite_database(w))
         .or_else(|| startup_check::remember(w))
         .or_else(|| divergence::compare(w))
         .or_else(|| divergence::step_down(w))
-        .or_else(|| nagios_checks::next(w))
-        .or_else(|| monitor::next(w))
+        .or_else(|| nagios_checks::sync_files(w))
+        .or_else(|| monitor::sync_service(w))
         .or_else(|| backups::built_in::record_state(w))
-        .or_else(|| backups::next(w))
+        .or_else(|| backups::sync_service(w))
 }
 
 /// A departing unit gets no further: any later phase would set up what it is giving up.
@@ -176,7 +176,7 @@ fn leave(w: &World) -> Option<Next> {
     w.event.is_leaving().then(|| {
         upgrade::before_leaving(w)
             .or_else(|| restoring::before_leaving(w))
-            .unwrap_or_else(|| leaving::next(w))
+            .unwrap_or_else(|| leaving::depart(w))
     })
 }
 
@@ -188,23 +188,23 @@ fn provide(w: &World) -> Option<Next> {
     membership::retire_members_without_unit(w)
         .or_else(|| upgrade::unfinished(w))
         .or_else(|| ownership::clear(w))
-        .or_else(|| snapd::next(w))
-        .or_else(|| install::next(w))
+        .or_else(|| snapd::apply_options(w))
+        .or_else(|| install::install_etcd(w))
         .or_else(|| storage::why_place_is_unknown(w))
-        .or_else(|| if is_detaching { half_done(w) } else { None })
-        .or_else(|| storage::next(w))
-        .or_else(|| half_done(w))
+        .or_else(|| if is_detaching { finish_interrupted(w) } else { None })
+        .or_else(|| storage::prepare_device(w))
+        .or_else(|| finish_interrupted(w))
 }
 
 /// What a server needs before it may start: programs, a place for its data, certificates.
 fn prepare(w: &World) -> Option<Next> {
     provide(w)
         .or_else(|| port_trust::make_authorities(w))
-        .or_else(|| certificates::next(w))
-        .or_else(|| port_trust::next(w))
+        .or_else(|| certificates::obtain_or_renew(w))
+        .or_else(|| port_trust::sync_files(w))
         .or_else(|| release::replace_failed_release(w))
-        .or_else(|| storage::data(w))
-        .or_else(|| housekeeping::trust(w))
+        .or_else(|| storage::claim_and_clean_up(w))
+        .or_else(|| housekeeping::sync_trust_store(w))
         .or_else(|| ownership::claim(w))
         .or_else(|| storage::why_not_start(w))
         .or_else(|| ca_rotation::before_joining(w))
@@ -212,11 +212,11 @@ fn prepare(w: &World) -> Option<Next> {
 }
 
 /// An interrupted recovery or restore.
-fn half_done(w: &World) -> Option<Next> {
+fn finish_interrupted(w: &World) -> Option<Next> {
     if w.had_another_owner() {
         return None;
     }
-    recovering::next(w).or_else(|| restoring::next(w))
+    recovering::finish_or_undo(w).or_else(|| restoring::finish_or_undo(w))
 }
 
 /// Clients get their users through any voter. Then the unit becomes a voting member, or one again: every planned change
@@ -225,14 +225,14 @@ fn serve(w: &World) -> Option<Next> {
     // A unit that has never been a member may not see all the others yet.
     let keeps_users =
         (w.own_voter().is_some() || w.own_record().was_member()) && restoring::under_way(w).is_none();
-    set_back::next(w)
-        .or_else(|| fallback::next(w))
-        .or_else(|| warnings::next(w))
-        .or_else(|| users::next(w, &grants::current(w)).filter(|_| keeps_users))
-        .or_else(|| service::mend(w))
-        .or_else(|| etcd_users::next(w))
+    set_back::move_data_aside(w)
+        .or_else(|| fallback::end_or_reopen_change(w))
+        .or_else(|| warnings::announce_rollback(w))
+        .or_else(|| users::sync_with_grants(w, &grants::current(w)).filter(|_| keeps_users))
+        .or_else(|| service::repair_config(w))
+        .or_else(|| etcd_users::block_if_locked_out(w))
         .or_else(|| defragmentation::is_own_member_in_maintenance(w).then(|| during_own_defragmentation(w)))
-        .or_else(|| membership::next(w))
+        .or_else(|| membership::join_or_start(w))
         .or_else(|| restoring::under_way(w).map(Next::Done))
         .or_else(|| deleted::replace_member(w))
         .or_else(|| outvoted::replace_member(w))
@@ -246,28 +246,28 @@ fn during_own_defragmentation(w: &World) -> Next {
         let reason = StepReason::Pending { what: what.to_owned(), summary: Short::new(what) };
         return Next::Wait(Waiting::Members(reason.into()));
     }
-    status::next(w)
+    status::final_status(w)
 }
 
 /// Planned changes, each of which may restart the member: other settings, another etcd, another place.
 fn change(w: &World) -> Option<Next> {
-    release::next(w)
-        .or_else(|| service::next(w))
-        .or_else(|| v2_cleanup::next(w))
-        .or_else(|| upgrade::next(w))
-        .or_else(|| attached_snap::next(w))
+    release::follow_bin_source(w)
+        .or_else(|| service::apply_config(w))
+        .or_else(|| v2_cleanup::truncate_log(w))
+        .or_else(|| upgrade::follow_channel(w))
+        .or_else(|| attached_snap::upgrade_in_turn(w))
         .or_else(|| storage::move_to_storage(w))
         .or_else(|| storage::move_home(w))
 }
 
 /// Last, since no client waits for it.
 fn tidy_up(w: &World) -> Option<Next> {
-    housekeeping::next(w)
-        .or_else(|| inherited::rest(w))
+    housekeeping::set_up_tools(w)
+        .or_else(|| inherited::remove_other_leftovers(w))
         .or_else(|| ownership::record(w))
-        .or_else(|| kept::next(w))
+        .or_else(|| kept::move_copies(w))
         .or_else(|| backups::built_in::delete_retired(w))
-        .or_else(|| old_revisions::next(w))
+        .or_else(|| old_revisions::remove_outdated(w))
         .or_else(|| release::record_source(w))
-        .or_else(|| defragmentation::next(w))
+        .or_else(|| defragmentation::run_in_window(w))
 }

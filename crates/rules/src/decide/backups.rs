@@ -41,7 +41,7 @@ enum Unsettled {
 
 /// Starts the backup service, gives it new settings, or removes it. Without a service, deletes log that has waited too
 /// long for the next store.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn sync_service(w: &World) -> Option<Next> {
     let have = w.host.daemons.backups.as_ref();
     let wanted = match wanted(w) {
         Ok(Wanted::Nothing) => Wanted::Nothing,
@@ -335,9 +335,9 @@ mod tests {
     #[test]
     fn without_a_store_nothing_runs_and_with_one_no_key_is_shown() {
         let none = settled(0, &three());
-        assert_eq!((next(&none), note(&none), are_expected(&none)), (None, None, false));
+        assert_eq!((sync_service(&none), note(&none), are_expected(&none)), (None, None, false));
         let w = running();
-        assert_eq!((next(&w), note(&w)), (None, None));
+        assert_eq!((sync_service(&w), note(&w)), (None, None));
         assert!(!format!("{:?} {:?}", w.host.daemons.backups, w.secrets).contains("hidden"));
     }
 
@@ -357,7 +357,7 @@ mod tests {
         for (change, why) in changes {
             let mut w = running();
             change(&mut w);
-            assert_eq!(next(&w), None);
+            assert_eq!(sync_service(&w), None);
             assert!(note(&w).unwrap().to_string().contains(why), "{why}");
         }
     }
@@ -369,7 +369,7 @@ mod tests {
         let relation = consumer("azure-storage-credentials:10");
         let application = "azure".into();
         w.related.push(Related { endpoint: Endpoint::Azure, application, said_by_application, ..relation });
-        assert_eq!(next(&w), None);
+        assert_eq!(sync_service(&w), None);
         assert!(note(&w).unwrap().to_string().contains("remove the relation to s3 or to azure"));
 
         w.related.retain(|one| one.endpoint != Endpoint::S3);
@@ -386,9 +386,9 @@ mod tests {
             w.host.daemons.backups.as_mut().unwrap().state.is_set_up = false;
             let recovery = Recovery::of("member.before-recovery-1".as_ref(), "1 etcd/0".parse().unwrap());
             w.host.member.recovery = Some(Recovery { phase: Phase::Alone, ..recovery.clone() });
-            assert_eq!(next(&w), None);
+            assert_eq!(sync_service(&w), None);
             w.host.member.recovery = Some(Recovery { phase: Phase::Recovered, ..recovery });
-            let Some(Next::Do(Step::StartBackupService(settings))) = next(&w) else { panic!() };
+            let Some(Next::Do(Step::StartBackupService(settings))) = sync_service(&w) else { panic!() };
             assert_eq!(settings.era, 1);
         }
     }
@@ -399,14 +399,14 @@ mod tests {
         w.juju.options.as_mut().unwrap().backups.identity = Some(KeyPlace::Secret("secret:k".into()));
         let settings = w.host.daemons.backups.as_mut().unwrap().settings.as_mut().unwrap();
         settings.keys = Some(PrivateKeys::of_secret(&bag(&[("key", "AGE")])));
-        assert_eq!(next(&w), None);
+        assert_eq!(sync_service(&w), None);
         assert!(note(&w).unwrap().to_string().contains("juju grant-secret secret:k"));
     }
 
     /// Runs the rule with this content of the key file, and returns the settings that the service has afterwards.
     fn after_reading(w: &mut World, content: KeyFileContent) -> Settings {
         w.host.daemons.key_file = Some(KeyFile { path: "/root/key".into(), content });
-        let step = next(w);
+        let step = sync_service(w);
         let service = w.host.daemons.backups.as_mut().unwrap();
         if let Some(Next::Do(Step::StartBackupService(settings))) = step {
             service.settings = Some(*settings);
@@ -447,7 +447,7 @@ mod tests {
     fn it_is_started_again_after_a_refresh_and_reported_if_it_is_silent() {
         let mut w = running();
         w.host.daemons.backups.as_mut().unwrap().state.is_set_up = false;
-        assert!(matches!(next(&w), Some(Next::Do(Step::StartBackupService(_)))));
+        assert!(matches!(sync_service(&w), Some(Next::Do(Step::StartBackupService(_)))));
         let mut w = running();
         w.host.daemons.backups.as_mut().unwrap().state.up_s = Some(500);
         assert!(!is_steady(&w.host, 0));
@@ -458,9 +458,9 @@ mod tests {
     fn it_goes_with_its_store_and_with_the_last_hook() {
         let mut w = running();
         w.juju.event = Event::Leaving(LeavingHook::PeerDeparted);
-        assert_eq!(next(&w), None);
+        assert_eq!(sync_service(&w), None);
         w.juju.event = Event::Leaving(LeavingHook::Stop);
-        assert_eq!(next(&w), Some(Next::Do(Step::RemoveBackupService { may_be_mistake: false })));
+        assert_eq!(sync_service(&w), Some(Next::Do(Step::RemoveBackupService { may_be_mistake: false })));
         let mut w = running();
         w.related.clear();
         assert_eq!(crate::decide::next(&w), Next::Do(Step::RemoveBackupService { may_be_mistake: true }));

@@ -22,11 +22,12 @@ use crate::step::{Step, StepKind};
 use crate::world::limits::CERTIFICATE_LAST_DAYS;
 use crate::world::{AuthorityReply, Credentials, InstalledCertificates, Unread, World, clock};
 
-pub(crate) fn next(w: &World) -> Option<Next> {
+/// Gets this unit its certificates from the server CA, and follows their renewal and a change of that CA.
+pub(crate) fn obtain_or_renew(w: &World) -> Option<Next> {
     // Without a certificate nothing can continue; with one, nothing else has to wait for its replacement.
     let is_due = |step: &Step| w.host.tls.credentials.is_none() || w.attempts.failed(step.kind()).is_none();
-    let own = internal_authority::next(w).filter(is_due).map(Next::Do);
-    own.or_else(|| related_authority::next(w)).or_else(|| take(w))
+    let own = internal_authority::prepare_and_sign(w).filter(is_due).map(Next::Do);
+    own.or_else(|| related_authority::make_requests(w)).or_else(|| take(w))
 }
 
 fn take(w: &World) -> Option<Next> {
@@ -37,7 +38,7 @@ fn take(w: &World) -> Option<Next> {
             let ca = ca_rotation::needed(w).to_pem();
             Some(Next::Do(Step::WriteCredentials(Credentials { ca, ..new.clone() })))
         }
-        (Some(_), _) => ca_rotation::next(w),
+        (Some(_), _) => ca_rotation::rotate(w),
         (None, _) => Some(Next::Done(trouble(w).unwrap_or_else(|| asking(w)))),
     }
 }

@@ -63,7 +63,7 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
 
 /// Writes the port trust if its files, its record or this unit's certificates are not what they should be. A running
 /// server is marked for a restart if a trust file or the epoch changes.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn sync_files(w: &World) -> Option<Next> {
     let (port_trust, signed, server) =
         (&w.host.tls.port_trust, w.host.tls.credentials.as_ref()?, w.host.server_certificate()?);
     let access = grants::current(w);

@@ -122,7 +122,7 @@ fn a_new_unit_starts_with_what_the_cluster_uses() {
         (PortTrust::default(), Data::Empty, Service::Stopped);
     w.peers.own.clear();
     w.related.clear();
-    let Some(Next::Do(Step::WritePortTrust(change))) = port_trust::next(&w) else { panic!() };
+    let Some(Next::Do(Step::WritePortTrust(change))) = port_trust::sync_files(&w) else { panic!() };
     let own = Identity::Own(w.peers.access.authorities.clone().unwrap());
     assert_eq!((&change.record.trust, change.identity), (&used, Some(own)));
     w.host.tls.port_trust.record = change.record;
@@ -221,7 +221,7 @@ fn the_server_certificate_is_trusted_only_for_the_gateway_of_3_4() {
         revision: "x2".into(),
         version: "3.5.21".into(),
     }));
-    let Some(Next::Do(Step::WritePortTrust(change))) = port_trust::next(&w) else { panic!() };
+    let Some(Next::Do(Step::WritePortTrust(change))) = port_trust::sync_files(&w) else { panic!() };
     assert!(change.restart && !change.files[1].contains(&server));
 }
 

@@ -68,7 +68,7 @@ pub(super) fn confines(users: &Users, name: &str, prefixes: &BTreeSet<String>) -
 
 /// Makes etcd's users and roles match the grants with `client_access=by_role`. Otherwise removes the charm's users and
 /// roles, once no server trusts a single certificate any more.
-pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
+pub(crate) fn sync_with_grants(w: &World, access_list: &AccessList) -> Option<Next> {
     let (access, users) = (&w.options.as_ref().ok()?.access, w.etcd.users.known()?);
     let changes = match access.by_role {
         _ if access_list.grants.is_empty() => Vec::new(),

@@ -67,7 +67,7 @@ mod tests {
     /// Runs a hook after so many seconds, and returns whether the service then encrypts.
     fn encrypts_after(w: &mut World, seconds: u64) -> bool {
         w.now_s += seconds;
-        if let Some(Next::Do(Step::StartBackupService(settings))) = backups::next(w) {
+        if let Some(Next::Do(Step::StartBackupService(settings))) = backups::sync_service(w) {
             w.host.daemons.backups.as_mut().unwrap().settings = Some(*settings);
         }
         for (key, value) in publication(w, "token").application.into_iter().flat_map(|(_, changes)| changes) {

@@ -26,8 +26,9 @@ struct Offer<'a> {
     authorities: Bundle,
 }
 
-pub(crate) fn next(w: &World) -> Option<Next> {
-    match movement(w)? {
+/// Takes this unit's next step in a change of the server CA.
+pub(crate) fn rotate(w: &World) -> Option<Next> {
+    match next_rotation_step(w)? {
         Next::Do(step) => Next::unless_failed(w, step),
         wait @ Next::Wait(_) => Some(wait),
         // The hook has more to do.
@@ -37,14 +38,14 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 
 /// The step of a change that has failed here. Other units wait for it.
 pub(super) fn failure(w: &World) -> Option<Reason> {
-    let Next::Do(step) = movement(w)? else { return None };
+    let Next::Do(step) = next_rotation_step(w)? else { return None };
     let why = w.attempts.failed(step.kind())?;
     Some(StepReason::GivenUp { step: step.to_string(), why: why.to_owned() }.into())
 }
 
 /// Whom this unit's next step of a change is waiting for.
 pub(super) fn awaited(w: &World) -> Option<CaProgress> {
-    let reason = match movement(w)? {
+    let reason = match next_rotation_step(w)? {
         Next::Do(_) => return None,
         Next::Wait(waiting) => waiting.reason(),
         Next::Done(reason) => reason,
@@ -89,7 +90,7 @@ fn earlier(w: &World) -> impl Iterator<Item = (&UnitName, &Peer)> {
 }
 
 /// What this unit has to do for a change of the authority.
-fn movement(w: &World) -> Option<Next> {
+fn next_rotation_step(w: &World) -> Option<Next> {
     let (old, certificates) = (w.host.tls.credentials.as_ref()?, w.host.tls.certificates.as_ref()?);
     let offer = offered(w);
     let needed = needed(w);
@@ -128,12 +129,12 @@ fn movement(w: &World) -> Option<Next> {
         // client certificate is replaced without that restart before it expires.
         let has_loaded_cas = UnitTrust::read(&w.peers.own).trusted.as_ref() == Some(&certificates.trusted);
         if has_loaded_cas && w.host.is_clients_last_chance(w.now_s) {
-            return take(w, certificates, differs?);
+            return switch_certificates(w, certificates, differs?);
         }
         return None;
     }
     match (differs, &offer) {
-        (Some(offer), _) => take(w, certificates, offer),
+        (Some(offer), _) => switch_certificates(w, certificates, offer),
         (None, Some(offer)) => {
             let authorities = &remaining(w, offer);
             let round = Round { load: Load::Certificate, authorities, certificates };
@@ -217,7 +218,7 @@ pub(crate) fn is_dropped(w: &World, authorities: &Bundle) -> bool {
 }
 
 /// Rule 2.
-fn take(
+fn switch_certificates(
     w: &World,
     certificates: &InstalledCertificates,
     Offer { new, authorities }: &Offer<'_>,

@@ -45,7 +45,7 @@ impl Issue {
 }
 
 /// This unit's key and request, on the leader the authority, and the certificate if nobody else signs it.
-pub(crate) fn next(w: &World) -> Option<Step> {
+pub(crate) fn prepare_and_sign(w: &World) -> Option<Step> {
     let leads = w.leads();
     let record = &w.peers.authority;
     if let Some(draft) = &w.host.tls.draft
@@ -258,16 +258,16 @@ mod tests {
     #[test]
     fn followers_request_certificates_and_the_leader_signs_them() {
         let mut w = internal(Leadership::Follower);
-        assert!(matches!(next(&w), Some(Step::MakeRequest { .. })));
+        assert!(matches!(prepare_and_sign(&w), Some(Step::MakeRequest { .. })));
         w.host.tls.request = Some(own(&w));
-        assert_eq!(next(&w), None);
+        assert_eq!(prepare_and_sign(&w), None);
         w.leadership = Leadership::Leader;
-        assert_eq!(next(&w), Some(Step::MakeAuthority));
+        assert_eq!(prepare_and_sign(&w), Some(Step::MakeAuthority));
         w.host.tls.draft = Some(draft());
-        assert_eq!(next(&w), Some(Step::SignOwn));
+        assert_eq!(prepare_and_sign(&w), Some(Step::SignOwn));
         assert!(to_issue(&w).unwrap().keep, "Juju does not have the key yet");
         w.peers.authority = w.peers.authority.with(w.host.tls.draft.as_ref(), w.now_s);
-        assert_eq!(next(&w), Some(Step::ForgetDraft));
+        assert_eq!(prepare_and_sign(&w), Some(Step::ForgetDraft));
         assert!(!to_issue(&w).unwrap().keep);
     }
 
@@ -276,23 +276,23 @@ mod tests {
         let mut w = internal(Leadership::Follower);
         w.host.tls.request = Some(own(&w));
         w.peers.leaving.insert("etcd/1".parse().unwrap());
-        assert_eq!(next(&w), None, "only a leader creates the authority");
+        assert_eq!(prepare_and_sign(&w), None, "only a leader creates the authority");
         w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
-        assert_eq!(next(&w), Some(Step::SignOwn));
+        assert_eq!(prepare_and_sign(&w), Some(Step::SignOwn));
         w.attempts.failed.insert(StepKind::SignOwn, "permission denied".into());
-        assert_eq!(next(&w), None, "it waits for the leader");
+        assert_eq!(prepare_and_sign(&w), None, "it waits for the leader");
         w.attempts.failed.clear();
         w.peers.leaving.clear();
-        assert_eq!(next(&w), None, "the leader signs");
+        assert_eq!(prepare_and_sign(&w), None, "the leader signs");
     }
 
     #[test]
     fn no_authority_is_created_while_the_record_is_unreadable() {
         let mut w = internal(Leadership::Leader);
         w.peers.relation = None;
-        assert_eq!((next(&w), to_issue(&w)), (None, None));
+        assert_eq!((prepare_and_sign(&w), to_issue(&w)), (None, None));
         let w = first_hook(0);
-        assert_eq!(next(&w), None, "the related authority makes the keys");
+        assert_eq!(prepare_and_sign(&w), None, "the related authority makes the keys");
     }
 
     /// The leader's clock was ahead, and has been corrected since.
@@ -331,12 +331,16 @@ mod tests {
         w.host.tls.request = Some(own(&w));
         w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
         w.now_s -= 30 * 86_400;
-        assert_eq!(next(&w), Some(Step::MakeAuthority), "the clock was ahead when it was created");
+        assert_eq!(
+            prepare_and_sign(&w),
+            Some(Step::MakeAuthority),
+            "the clock was ahead when it was created"
+        );
         assert!(to_issue(&w).is_some());
         w.machine_up_s = 60;
-        assert_eq!((next(&w), to_issue(&w)), (None, None));
+        assert_eq!((prepare_and_sign(&w), to_issue(&w)), (None, None));
         w.host.tls.credentials = None;
-        assert!(next(&w).is_some(), "there is nothing to lose");
+        assert!(prepare_and_sign(&w).is_some(), "there is nothing to lose");
     }
 
     #[test]

@@ -30,7 +30,7 @@ use crate::world::shared_client::SharedClient;
 pub(super) const OPEN_S: u64 = 600;
 
 /// This unit's keys and requests. Failures are ignored: the authority may speak the older protocol.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn make_requests(w: &World) -> Option<Next> {
     Next::unless_failed(w, step(w)?)
 }
 
@@ -223,7 +223,7 @@ mod tests {
     /// Creates everything that is due; returns the kinds of the steps.
     fn settle(w: &mut World) -> Vec<StepKind> {
         let mut names = Vec::new();
-        while let Some(Next::Do(step)) = next(w) {
+        while let Some(Next::Do(step)) = make_requests(w) {
             names.push(step.kind());
             perform(w, &step);
         }
@@ -294,24 +294,24 @@ mod tests {
     fn no_request_is_created_if_nobody_would_sign_it() {
         let mut w = fresh(Leadership::Leader);
         w.authority.relation = None;
-        assert_eq!(next(&w), None);
+        assert_eq!(make_requests(&w), None);
         let mut w = fresh(Leadership::Leader);
         w.peers.relation = None;
-        assert_eq!(next(&w), None);
+        assert_eq!(make_requests(&w), None);
         let mut w = fresh(Leadership::Leader);
         w.authority.signed = CsrReplies::Unreadable("nonsense".to_owned());
-        assert_eq!(next(&w), None, "it may have signed already");
+        assert_eq!(make_requests(&w), None, "it may have signed already");
         let mut w = fresh(Leadership::Leader);
         w.authority.has_units = false;
-        assert_eq!(next(&w), None);
+        assert_eq!(make_requests(&w), None);
         let mut w = fresh(Leadership::Leader);
         w.authority.created.ca = Some("PEM".to_owned());
-        assert_eq!(next(&w), None, "it creates the keys");
+        assert_eq!(make_requests(&w), None, "it creates the keys");
         let mut w = fresh(Leadership::Leader);
         w.attempts
             .failed
             .insert(StepKind::MakeRequest, "cannot create a certificate signing request".to_owned());
-        assert_eq!(next(&w), None, "the older protocol may still work");
+        assert_eq!(make_requests(&w), None, "the older protocol may still work");
     }
 
     fn kinds(w: &World) -> Vec<KeyKind> {
@@ -421,7 +421,7 @@ mod tests {
         let mut w = fresh(Leadership::Follower);
         w.host.tls.credentials = None;
         w.authority.answer = crate::world::AuthorityReply::Nothing;
-        while let Some(Next::Do(step)) = next(&w) {
+        while let Some(Next::Do(step)) = make_requests(&w) {
             perform(&mut w, &step);
         }
         let own = w.host.tls.request.as_ref().unwrap().request.clone();

@@ -14,7 +14,7 @@ use crate::step::{Removal, Step, StepKind};
 use crate::world::{Deleted, World, history};
 
 /// Puts the directories and the database back on the disk, before anything else can end the server.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn rewrite_database(w: &World) -> Option<Next> {
     w.own_voter()?;
     if w.host.half_done().is_some() {
         return None;

@@ -14,12 +14,12 @@ use crate::step::Step;
 use crate::world::{Host, Leftover, LeftoverKind, World};
 
 /// That service restarts etcd seconds after every intended stop.
-pub(crate) fn kicker(w: &World) -> Option<Next> {
+pub(crate) fn remove_restart_service(w: &World) -> Option<Next> {
     remove(w, |leftover| leftover.kind == LeftoverKind::Kicker)
 }
 
 /// The other leftovers, once the member serves.
-pub(crate) fn rest(w: &World) -> Option<Next> {
+pub(crate) fn remove_other_leftovers(w: &World) -> Option<Next> {
     w.own_status()?;
     remove(w, |leftover| is_replaced(w, leftover))
 }

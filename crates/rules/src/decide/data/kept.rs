@@ -10,7 +10,7 @@ use crate::world::{Host, World};
 const REPORTED_ABOVE_PERCENT: u64 = 10;
 
 /// Only while the member serves, since nothing can then need a copy back in its old place.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn move_copies(w: &World) -> Option<Next> {
     w.own_voter().filter(|_| w.host.half_done().is_none())?;
     let movable = w.host.disk.kept.copies.iter().filter(|copy| copy.will_be_moved());
     let paths: Vec<String> = movable.map(|copy| copy.path.clone()).collect();
@@ -62,7 +62,7 @@ mod tests {
             from_nothing: false,
             follows_manual_restore: false,
         });
-        assert!(super::next(&w).is_none());
+        assert!(super::move_copies(&w).is_none());
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::step::{Step, StepKind};
 use crate::world::{Data, DataPlace, Host, OwnServer, Owner, World};
 
 /// On a machine with another unit's data, the charm only reports it.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn refuse_foreign_data(w: &World) -> Option<Next> {
     // A machine that has been used before may have another application's data, unfinished work and server, and
     // that server lists members that are not this application's.
     let is_at_work = w.host.member.restore.is_some() || w.host.member.recovery.is_some();

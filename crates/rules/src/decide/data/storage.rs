@@ -40,12 +40,12 @@ const UNIT: &str = include_str!("../../../../../templates/media-etcd.mount");
 type Use = Result<Option<Step>, DataReason>;
 
 /// Formats, mounts, guards and grows the device. A running member does not wait for it.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn prepare_device(w: &World) -> Option<Next> {
     if let Event::Detaching(_) = w.event {
         return detaching::give_back(w);
     }
     match device(w) {
-        Ok(step) => step.map(Next::Do).or_else(|| growth::next(w)),
+        Ok(step) => step.map(Next::Do).or_else(|| growth::grow(w)),
         Err(why) if needs_it(w) => Some(Next::done(why)),
         // A member whose data was never moved there must not depend on unusable storage.
         Err(_)
@@ -58,7 +58,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 }
 
 /// The data on the storage: its owner, and leftovers of moves.
-pub(crate) fn data(w: &World) -> Option<Next> {
+pub(crate) fn claim_and_clean_up(w: &World) -> Option<Next> {
     let Some((attached, inside)) = usable(w) else { return exchanged(w) };
     let owner = inside.owner.as_ref();
     let is_own = owner.is_some_and(|owner| ownership::is_mine_on_storage(w, owner));

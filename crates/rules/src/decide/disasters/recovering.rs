@@ -14,7 +14,8 @@ use crate::state::recovery::{Phase, Recovery};
 use crate::step::{Step, StepKind};
 use crate::world::World;
 
-pub(crate) fn next(w: &World) -> Option<Next> {
+/// Finishes or undoes an interrupted recovery of the quorum, and stops a member whose data predates a recovery.
+pub(crate) fn finish_or_undo(w: &World) -> Option<Next> {
     if let Some(step) = w.host.member.recovery.as_ref().and_then(|recovery| step(w, recovery)) {
         return go_on(w, step);
     }

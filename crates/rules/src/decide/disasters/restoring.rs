@@ -29,7 +29,9 @@ use crate::world::{Data, Membership, OwnServer, Peer, Place, SetAside, World};
 
 const STARTING: &str = "it is reading the restored data";
 
-pub(crate) fn next(w: &World) -> Option<Next> {
+/// Finishes or undoes an interrupted restore. Without one, stops a replaced member, and lifts a fence or a hold that is
+/// no longer needed.
+pub(crate) fn finish_or_undo(w: &World) -> Option<Next> {
     let Some(journal) = &w.host.member.restore else { return afterwards(w) };
     if let Some(stuck) = cannot_go_back(w, journal) {
         return Some(stuck);

@@ -12,7 +12,7 @@ use crate::remedy::Remedy;
 use crate::world::{Data, OwnServer, World};
 
 /// Every later rule needs permissions in etcd, except starting a member that has its data.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn block_if_locked_out(w: &World) -> Option<Next> {
     let is_down = matches!((&w.etcd.own_server, &w.host.disk.data), (OwnServer::Down, Data::Present));
     if is_down { None } else { why_refused(w).map(Next::Done) }
 }

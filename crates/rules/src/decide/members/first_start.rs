@@ -10,7 +10,7 @@ use crate::world::{Data, Service, SetAside, World};
 const ACCEPTED_S: u64 = 10;
 
 /// Clears the way for another first start. That waits until the server stays up, since each attempt leaves a copy.
-pub(super) fn next(w: &World) -> Option<Next> {
+pub(super) fn clear_failed_start(w: &World) -> Option<Next> {
     let is_founder = !w.was_started() && w.peers.cluster.bootstrap_unit.as_ref() == Some(&w.unit);
     let is_blank =
         w.host.member.is_log_blank && w.host.disk.data == Data::Present && w.own_status().is_none();

@@ -40,7 +40,7 @@ pub(crate) fn damage_of_voter(w: &World) -> Option<String> {
 }
 
 /// Replaces the damaged member, or leaves it and gives the reason in the status.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn replace_damaged(w: &World) -> Option<Next> {
     let damage = damage(w)?;
     let Some(own) = started_member(w) else {
         return Some(blocked(&damage, without_quorum(w)));

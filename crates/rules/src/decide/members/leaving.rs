@@ -32,7 +32,8 @@ use crate::world::{Data, Membership, OwnServer, Service, World, history, quorum}
 /// Members that are removed together still remove each other, one at a time, within this many seconds.
 const LAST_S: u64 = 20;
 
-pub(crate) fn next(w: &World) -> Next {
+/// Removes a departing unit's member from the cluster, stops it, and gives up what the unit has set up.
+pub(crate) fn depart(w: &World) -> Next {
     note(w)
         .or_else(|| leave_cluster(w))
         .or_else(|| storage::record_owner(w))

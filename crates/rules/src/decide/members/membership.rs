@@ -37,8 +37,9 @@ const SILENT_S: u64 = 60;
 /// dead.
 const GIVES_WAY_MAX: usize = 3;
 
-pub(crate) fn next(w: &World) -> Option<Next> {
-    if let Some(next) = give_way(w).or_else(|| first_start::next(w)) {
+/// Starts this unit's member. A unit without one joins the cluster, or founds it; damaged data is replaced first.
+pub(crate) fn join_or_start(w: &World) -> Option<Next> {
+    if let Some(next) = give_way(w).or_else(|| first_start::clear_failed_start(w)) {
         return Some(next);
     }
     // According to Juju, no member of this unit has ever voted.
@@ -52,7 +53,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
             Some(newcomer(w))
         }
         (Data::Unreadable(why), _) => Some(Next::done(DataReason::Unreadable { why: why.clone() })),
-        (Data::Partial(_), _) => healing::next(w),
+        (Data::Partial(_), _) => healing::replace_damaged(w),
     }
 }
 
@@ -65,12 +66,12 @@ fn member(w: &World) -> Option<Next> {
         OwnServer::Down | OwnServer::Silent(_) if restoring::is_replaced(w) => {
             Some(restoring::await_restored(w))
         }
-        OwnServer::Silent(says) => healing::next(w)
+        OwnServer::Silent(says) => healing::replace_damaged(w)
             .or_else(|| ports::move_silent_member(w))
             .or_else(|| service::rebind_silent(w))
             .or_else(|| fallback::when_stalled(w))
             .or_else(|| Some(await_answer(w, says))),
-        OwnServer::Down => healing::next(w).or_else(|| Some(service::start(w))),
+        OwnServer::Down => healing::replace_damaged(w).or_else(|| Some(service::start(w))),
     }
 }
 

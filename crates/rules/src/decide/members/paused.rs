@@ -21,7 +21,7 @@ pub(crate) fn end_if_void(w: &World) -> Option<Next> {
 }
 
 /// A paused unit gets no further in the runbook.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn stay_paused(w: &World) -> Option<Next> {
     let paused = hold(w)?;
     let step = |rule: &Rule| rule(w).filter(|next| matches!(next, Next::Do(_)));
     Some(MEANWHILE.iter().filter(|_| !w.is_outdated()).find_map(step).unwrap_or(paused))
@@ -33,21 +33,21 @@ type Rule = fn(&World) -> Option<Next>;
 const MEANWHILE: [Rule; 7] = [
     membership::retire_members_without_unit,
     keep_storage,
-    restoring::next,
+    restoring::finish_or_undo,
     port_trust::make_authorities,
-    certificates::next,
-    port_trust::next,
+    certificates::obtain_or_renew,
+    port_trust::sync_files,
     keep_users,
 ];
 
 /// Storage with the member's data stays mounted, so that its detaching hook fails: only a member that serves can move.
 fn keep_storage(w: &World) -> Option<Next> {
     let may_go = matches!(w.event, Event::Detaching(_)) && !w.host.disk.place.is_on_storage();
-    if may_go { storage::next(w) } else { storage::mount_awaited(w) }
+    if may_go { storage::prepare_device(w) } else { storage::mount_awaited(w) }
 }
 
 fn keep_users(w: &World) -> Option<Next> {
-    users::next(w, &grants::current(w)).filter(|_| restoring::under_way(w).is_none())
+    users::sync_with_grants(w, &grants::current(w)).filter(|_| restoring::under_way(w).is_none())
 }
 
 /// The end of a run on a paused unit.

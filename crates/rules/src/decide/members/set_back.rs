@@ -19,7 +19,8 @@ pub(crate) fn stop(w: &World) -> Option<Next> {
     why_set_back(w, &w.host).and_then(|_| starting::stop(w))
 }
 
-pub(crate) fn next(w: &World) -> Option<Next> {
+/// Stops a member whose data was reverted to an earlier state, and moves that data aside once the others can replace it.
+pub(crate) fn move_data_aside(w: &World) -> Option<Next> {
     let sign = why_set_back(w, &w.host).or_else(|| is_of_earlier_member(w).then(|| EARLIER.to_owned()))?;
     if !w.host.server.service.is_stopped() {
         return Some(Next::Do(Step::StopService));

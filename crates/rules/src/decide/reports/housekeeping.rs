@@ -16,7 +16,7 @@ use crate::world::World;
 /// Only a related authority goes into the host's trust store: every unit has the key of the application's own, and
 /// could pose as any server to this machine. Updating the store takes seconds, so it waits until nobody is waiting for
 /// this unit.
-pub(crate) fn trust(w: &World) -> Option<Next> {
+pub(crate) fn sync_trust_store(w: &World) -> Option<Next> {
     let ca = &w.host.tls.credentials.as_ref()?.ca;
     if w.authority.is_internal() {
         return w.host.tls.trusted.as_ref().and_then(|_| Next::unless_failed(w, Step::DistrustAuthority));
@@ -42,7 +42,7 @@ fn others_wait_for(w: &World, own: MemberId) -> bool {
 }
 
 /// The operator's `etcdctl` is set up as soon as there is a server to talk to.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn set_up_tools(w: &World) -> Option<Next> {
     w.own_status()?;
     let profile = shell_profile(w).filter(|text| w.host.tls.shell_profile.as_ref() != Some(text));
     let write = profile.and_then(|text| Next::unless_failed(w, Step::WriteShellProfile(text)));
@@ -92,10 +92,10 @@ mod tests {
         assert!(script.starts_with(EtcdctlWrapper::HEADER), "the next hook would not recognize it");
 
         w.host.software.etcdctl = EtcdctlWrapper::Missing;
-        assert_eq!((next(&w), is_steady(&w)), (Some(Next::Do(Step::WriteEtcdctl(script))), false));
+        assert_eq!((set_up_tools(&w), is_steady(&w)), (Some(Next::Do(Step::WriteEtcdctl(script))), false));
         w.host.software.etcdctl = EtcdctlWrapper::Shadowing;
-        assert_eq!((next(&w), is_steady(&w)), (Some(Next::Do(Step::RemoveEtcdctl)), false));
+        assert_eq!((set_up_tools(&w), is_steady(&w)), (Some(Next::Do(Step::RemoveEtcdctl)), false));
         w.host.software.etcdctl = EtcdctlWrapper::Foreign;
-        assert_eq!((next(&w), is_steady(&w)), (None, true));
+        assert_eq!((set_up_tools(&w), is_steady(&w)), (None, true));
     }
 }

@@ -48,7 +48,7 @@ pub(super) fn scraped_port(w: &World) -> Option<u16> {
 
 /// Starts, changes or removes the monitor service. While a relation or the options cannot be read, the service keeps
 /// its arguments.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn sync_service(w: &World) -> Option<Next> {
     let is_unread =
         [Endpoint::CosAgent, Endpoint::Prometheus].iter().any(|it| w.why_unread(it.name()).is_some());
     let is_wanted = is_unread || is_related(w, Endpoint::CosAgent) || is_related(w, Endpoint::Prometheus);
@@ -140,14 +140,14 @@ mod tests {
         let Next::Do(Step::StartMonitor(unit)) = crate::decide::next(w) else { panic!() };
         let state = DaemonState { is_set_up: true, up_s: Some(1) };
         w.host.daemons.monitor = Some(MonitorService { unit: Some(unit.clone()), state });
-        assert_eq!(next(w), None);
+        assert_eq!(sync_service(w), None);
         unit.lines().find_map(|line| line.split_once("dispatch monitor ")).unwrap().1.to_owned()
     }
 
     #[test]
     fn it_serves_whoever_is_related_and_gives_way_to_etcd() {
         let mut w = settled(0, &three());
-        assert_eq!(next(&w), None);
+        assert_eq!(sync_service(&w), None);
         w.related.push(consumer("cos-agent:4"));
         assert_eq!(start(&mut w), "local=127.0.0.1:2382 etcd=http://127.0.0.1:2381 log");
         w.related = vec![consumer("prometheus:5")];
@@ -155,8 +155,8 @@ mod tests {
         w.juju.options.as_mut().unwrap().port = 2382;
         assert_eq!(start(&mut w), "local=127.0.0.1:2383 etcd=http://127.0.0.1:2381 remote=0.0.0.0:2384");
         w.juju.options = Err(vec![]);
-        assert_eq!(next(&w), None);
+        assert_eq!(sync_service(&w), None);
         w.related.clear();
-        assert_eq!(next(&w), Some(Next::Do(Step::RemoveMonitor)));
+        assert_eq!(sync_service(&w), Some(Next::Do(Step::RemoveMonitor)));
     }
 }

@@ -19,7 +19,8 @@ use crate::remedy::joined;
 use crate::step::Step;
 use crate::world::{Checks, Related, World};
 
-pub(crate) fn next(w: &World) -> Option<Next> {
+/// Writes the files of the Nagios checks while an agent is related, and removes them afterwards.
+pub(crate) fn sync_files(w: &World) -> Option<Next> {
     let have = &w.host.checks;
     let wanted = wanted(w)?;
     if have.files == wanted && !have.restart_due {

@@ -23,7 +23,7 @@ use crate::world::{Membership, OwnServer, Reading, Service, TrackedChannel, Worl
 /// The status when there is nothing left to do. Unhealthy members get a moment, since they may be restarting.
 /// So do members of departing units: the hook that announces a departure is the last one, and may come before
 /// the member is gone.
-pub(crate) fn next(w: &World) -> Next {
+pub(crate) fn final_status(w: &World) -> Next {
     let reason = of(w);
     if let Some(leaver) = w.members().unwrap_or_default().iter().find(|member| w.is_leaving(member)) {
         return Next::Wait(Waiting::Departure(match reason.kind() {

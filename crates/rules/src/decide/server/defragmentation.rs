@@ -16,7 +16,8 @@ use crate::world::{World, room};
 
 const WINDOW_S: u64 = 3600;
 
-pub(crate) fn next(w: &World) -> Option<Next> {
+/// Defragments this unit's member in its turn, while the window of `defrag_window` is open.
+pub(crate) fn run_in_window(w: &World) -> Option<Next> {
     let own = w.own_voter()?;
     let last = &w.host.member.defragmentation;
     if !w.etcd.fragmented.contains(&own.member) {
@@ -233,10 +234,10 @@ mod tests {
     fn members_that_need_it_are_defragmented_and_the_raft_leader_last() {
         assert_eq!(crate::decide::next(&fragmented(1, &three())), Next::Do(Step::Defragment));
         let mut leader = fragmented(0, &three());
-        assert!(matches!(next(&leader), Some(Next::Do(Step::NotePostponedDefragmentation(_)))));
+        assert!(matches!(run_in_window(&leader), Some(Next::Do(Step::NotePostponedDefragmentation(_)))));
         leader.etcd.fragmented = [MemberId(100)].into();
         assert_eq!(crate::decide::next(&leader), Next::Do(Step::Defragment));
-        assert_ne!(next(&fragmented(0, &[member(0, false)])), Some(Next::Do(Step::Defragment)));
+        assert_ne!(run_in_window(&fragmented(0, &[member(0, false)])), Some(Next::Do(Step::Defragment)));
     }
 
     #[test]
@@ -246,7 +247,7 @@ mod tests {
         w.host.member.defragmentation.failure = Some("timed out".into());
         assert_eq!(on_request(&w), Ok(()));
         for _ in 0..24 {
-            assert_eq!(next(&w), None);
+            assert_eq!(run_in_window(&w), None);
             assert_eq!(note(&w), Some(Warning::NotDefragmented { why: "timed out".into() }));
             w.now_s += 3600;
         }
@@ -263,13 +264,13 @@ mod tests {
             panic!("nothing is recorded")
         };
         w.host.member.defragmentation.postponed = Some(why.clone());
-        assert_eq!((next(&w), note(&w)), (None, None));
+        assert_eq!((run_in_window(&w), note(&w)), (None, None));
         w.etcd.health.insert(MemberId(102), Health::Healthy);
-        assert_eq!(next(&w), Some(Next::Do(Step::Defragment)));
+        assert_eq!(run_in_window(&w), Some(Next::Do(Step::Defragment)));
         w.now_s += WINDOW_S;
         assert_eq!(note(&w), Some(Warning::NotDefragmented { why }));
         w.etcd.fragmented.clear();
-        assert_eq!(next(&w), Some(Next::Do(Step::ForgetFailedDefragmentation)));
+        assert_eq!(run_in_window(&w), Some(Next::Do(Step::ForgetFailedDefragmentation)));
     }
 
     #[test]
@@ -428,7 +429,7 @@ mod tests {
         for (at, change) in changes.iter().enumerate() {
             let mut w = fragmented(1, &three());
             change(&mut w);
-            assert_ne!(next(&w), Some(Next::Do(Step::Defragment)), "{at}");
+            assert_ne!(run_in_window(&w), Some(Next::Do(Step::Defragment)), "{at}");
         }
     }
 }

@@ -50,7 +50,7 @@ fn is_busy(w: &World) -> bool {
 }
 
 /// Ends a change that is over, and reopens one whose inputs have changed.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn end_or_reopen_change(w: &World) -> Option<Next> {
     let change = w.host.server.change.as_ref()?;
     let step = match &change.outcome {
         Outcome::Open => end(w, change)?,

@@ -23,7 +23,8 @@ const WARNING_S: u64 = 86_400;
 const STEPS: [Step; 4] =
     [Step::CompactFullDatabase, Step::MeasureFullDatabase, Step::DefragmentFullDatabase, Step::DisarmNoSpace];
 
-pub(crate) fn next(w: &World) -> Option<Next> {
+/// Compacts and defragments a full database, and disarms its NOSPACE alarm once the data fits.
+pub(crate) fn end_alarm(w: &World) -> Option<Next> {
     let full = w.etcd.full_database.as_ref().filter(|_| is_safe(w))?;
     let own = w.own_voter().filter(|own| w.is_healthy(own.member))?;
     let quota = quota_bytes(quota_restart::quota(w)?);

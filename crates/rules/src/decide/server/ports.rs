@@ -102,7 +102,7 @@ fn everybody_knows(w: &World, wanted: u16) -> bool {
 
 /// The cluster is told once the server listens at the new address. Never for a learner: etcd would turn it
 /// into something that cannot be promoted.
-pub(crate) fn next(w: &World, options: &Options) -> Option<Next> {
+pub(crate) fn register_peer_url(w: &World, options: &Options) -> Option<Next> {
     let member = w.own_voter()?.member;
     let own = w.members()?.iter().find(|other| other.id == member)?;
     let wanted = unused_spelling(w, wanted_peer_url(w)?, member);
@@ -148,7 +148,7 @@ pub(crate) fn before_restart(w: &World, options: &Options) -> Option<Next> {
     let old = w.registered_peer_url()?;
     let is_unlisted =
         !w.addresses.all.contains(host_of(&old)) && port_of(&old) == Some(options.management_port);
-    next(w, options).filter(|next| is_unlisted && matches!(next, Next::Do(_)))
+    register_peer_url(w, options).filter(|next| is_unlisted && matches!(next, Next::Do(_)))
 }
 
 /// etcd refuses a peer URL that another member has, so members that have swapped addresses would wait for each
@@ -366,11 +366,11 @@ mod tests {
         w.host.server.restart_due = Some(RestartDue::default());
         tell_the_cluster(&mut w, "https://10.0.0.2:02380");
         let options = w.options.clone().unwrap();
-        assert_eq!(super::next(&w, &options), None);
+        assert_eq!(super::register_peer_url(&w, &options), None);
         let Membership::Confirmed(members) = &mut w.etcd.membership else { panic!() };
         members[1].peer_urls = vec!["https://10.0.0.1:2380".into()];
         let usual = Step::MovePeerUrl { member: MemberId(100), peer_url: "https://10.0.0.2:2380".into() };
-        assert_eq!(super::next(&w, &options), Some(Next::Do(usual)));
+        assert_eq!(super::register_peer_url(&w, &options), Some(Next::Do(usual)));
     }
 
     #[test]

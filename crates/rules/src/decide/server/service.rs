@@ -85,7 +85,7 @@ fn write_or_start(w: &World, state: ClusterState, members: Members) -> Next {
 }
 
 /// A running member's configuration follows the options, and its server follows the configuration.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn apply_config(w: &World) -> Option<Next> {
     let (OwnServer::Answering(_), Ok(options)) = (&w.etcd.own_server, &w.options) else { return None };
     let (settings, version) = own_settings(w)?;
     let wanted = settings.render(&version);
@@ -98,7 +98,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         return Some(Next::Do(Step::WriteConfig { settings: Box::new(settings), version, restart }));
     }
     if w.host.server.restart_due.is_none() {
-        return ports::next(w, options);
+        return ports::register_peer_url(w, options);
     }
     if let Some(next) = ports::before_restart(w, options) {
         return Some(next);
@@ -126,7 +126,7 @@ fn postponed_restart(w: &World, refusal: &str) -> Option<Reason> {
 
 /// A running server cannot be reached once its file no longer says where it listens, and its next start would
 /// fail or begin an empty cluster. Its open files show where its data is.
-pub(crate) fn mend(w: &World) -> Option<Next> {
+pub(crate) fn repair_config(w: &World) -> Option<Next> {
     let is_running = w.host.disk.runs_in.is_some() && w.host.disk.data == Data::Present;
     let (settings, version) = (is_running && w.host.whole_config().is_none()).then(|| own_settings(w))??;
     Next::unless_failed(w, Step::WriteConfig { settings: Box::new(settings), version, restart: true })
@@ -414,7 +414,7 @@ mod tests {
         let without = before.lines().filter(|line| !line.starts_with("listen-metrics-urls"));
         w.host.server.config =
             Some(ConfigFile::new(without.map(|line| format!("{line}\n")).collect::<String>()));
-        assert!(matches!(next(&w), Some(Next::Do(Step::WriteConfig { restart: true, .. }))));
+        assert!(matches!(apply_config(&w), Some(Next::Do(Step::WriteConfig { restart: true, .. }))));
     }
 
     #[test]
@@ -436,7 +436,7 @@ mod tests {
         let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
         w.host.server.restart_due = Some(RestartDue::default());
         w.attempts.failed.insert(StepKind::RestartService, "waiting for etcd/1 to finish".into());
-        let told = |w: &World| crate::decide::rig::worlds::done(next(w).unwrap()).to_string();
+        let told = |w: &World| crate::decide::rig::worlds::done(apply_config(w).unwrap()).to_string();
         assert_eq!(told(&w), "waiting Waiting to restart etcd: waiting for etcd/1 to finish");
         w.etcd.health.insert(etcd_charm_ports::etcd::MemberId(102), Health::Unhealthy("unreachable".into()));
         assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd/2 (10.0.0.3) unreachable"));
@@ -456,7 +456,7 @@ mod tests {
         let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
         w.options.as_mut().unwrap().tls_min_version = Some("TLS1.3".to_owned());
         assert!(w.host.config_text().unwrap().contains("cipher-suites"));
-        assert_eq!(next(&w), None, "its file is as strict as this version allows");
+        assert_eq!(apply_config(&w), None, "its file is as strict as this version allows");
         let told = "blocked tls_min_version: etcd 3.4.23 cannot disable TLS 1.2, which needs 3.4.25 or later: upgrade etcd, or set tls_min_version=TLS1.2";
         assert_eq!(why_option_waits(&w).unwrap().status().to_string(), told);
         w.options.as_mut().unwrap().tls_min_version = Some("TLS1.2".to_owned());

@@ -9,7 +9,7 @@ use crate::step::{Step, StepKind};
 use crate::world::World;
 
 /// Warns once in each run that has a refusal to publish, or that is about to release the restart lock.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn announce_rollback(w: &World) -> Option<Next> {
     w.members().filter(|members| members.len() > 1)?;
     let published = w.own_record();
     // A new attempt withdraws the warning, and etcd may then reject it in the very words that are published.

@@ -12,7 +12,7 @@ use crate::step::{Step, StepKind};
 use crate::world::World;
 
 /// A running voter is upgraded when it is its turn.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn upgrade_in_turn(w: &World) -> Option<Next> {
     let wanted = wanted_snap(w).filter(|_| w.own_voter().is_some())?;
     // snapd copies only the usual place, and a rollback needs that copy.
     let stays = w.host.disk.place.is_elsewhere() || snap_blocker(w).is_some();

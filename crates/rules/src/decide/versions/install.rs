@@ -19,7 +19,8 @@ use crate::world::{Data, Reading, Unready, World};
 /// the unconfigured snap, which exits at once, must not use up systemd's start limit.
 const DROP_IN: &str = include_str!("../../../../../templates/restart.conf");
 
-pub(crate) fn next(w: &World) -> Option<Next> {
+/// Installs etcd and the rules by which systemd restarts it.
+pub(crate) fn install_etcd(w: &World) -> Option<Next> {
     if let Some(reason) = stray_package(w) {
         return Some(Next::Done(reason));
     }

@@ -5,7 +5,8 @@ use crate::decide::Next;
 use crate::step::Step;
 use crate::world::World;
 
-pub(crate) fn next(w: &World) -> Option<Next> {
+/// Removes the snap's previous revisions once an upgrade is complete.
+pub(crate) fn remove_outdated(w: &World) -> Option<Next> {
     let inactive = w.host.software.inactive_revisions.known()?;
     let outdated = inactive.iter().filter(|revision| !revision.may_be_newer);
     let numbers: Vec<String> = outdated.map(|revision| revision.number.clone()).collect();
@@ -46,6 +47,6 @@ mod tests {
         w.host.software.inactive_revisions = Reading::Known(vec![revision("7", true), revision("8", false)]);
         assert_eq!(crate::decide::next(&w), Next::Do(Step::RemoveSnapRevisions(vec!["8".into()])));
         w.etcd.versions.insert(MemberId(102), "3.4.1".parse().unwrap());
-        assert_eq!(next(&w), None);
+        assert_eq!(remove_outdated(&w), None);
     }
 }

@@ -78,7 +78,7 @@ pub(crate) fn replace_failed_release(w: &World) -> Option<Next> {
 }
 
 /// A running voter follows the options.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn follow_bin_source(w: &World) -> Option<Next> {
     w.own_voter()?;
     follow(w).filter(|_| refused_elsewhere(w).is_none()).or_else(|| remove_snap(w))
 }
@@ -447,7 +447,7 @@ mod tests {
         );
         w.etcd.own_server = wants(OTHER, &[]).etcd.own_server;
         let forgets = |w: &World| {
-            crate::decide::versions::upgrade::next(w) == Some(Next::Do(Step::ForgetRefusedUpgrade))
+            crate::decide::versions::upgrade::follow_channel(w) == Some(Next::Do(Step::ForgetRefusedUpgrade))
         };
         assert!(forgets(&w), "it serves after all");
         w.juju.options = wants(SUM, &[]).juju.options;

@@ -13,7 +13,7 @@ use crate::world::{Reading, World};
 
 /// Comes before any installation, since the store may be behind a proxy, and again whenever somebody else has
 /// changed snapd's options.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn apply_options(w: &World) -> Option<Next> {
     let wanted = wanted(w, w.options.as_ref().ok()?);
     let is_so = wanted == w.host.software.snapd && !is_overruled(w);
     if is_so { None } else { Next::unless_failed(w, Step::SetSnapd(wanted)) }

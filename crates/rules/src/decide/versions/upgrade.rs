@@ -70,7 +70,7 @@ pub(crate) fn before_leaving(w: &World) -> Option<Next> {
 }
 
 /// A running voter follows the channel when it is its turn.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn follow_channel(w: &World) -> Option<Next> {
     let is_past = if is_for_releases(w) {
         refused_release(w).is_none() && why_snap_stays(w).is_none()
     } else {

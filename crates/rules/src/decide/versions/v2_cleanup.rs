@@ -71,7 +71,7 @@ fn is_clear(w: &World, goal: Minor) -> Option<bool> {
 }
 
 /// Truncates the log once the server is running with the small snapshot count.
-pub(crate) fn next(w: &World) -> Option<Next> {
+pub(crate) fn truncate_log(w: &World) -> Option<Next> {
     // An unreadable log counts too: a damaged snapshot remains the newest one until the next is made.
     let is_due = is_clear(w, goal(w)?) != Some(true) && has_restarted(w);
     if is_due { Next::unless_failed(w, Step::CutLog { entries: SNAPSHOT_COUNT }) } else { None }

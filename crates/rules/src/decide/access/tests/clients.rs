@@ -26,7 +26,7 @@ fn by_role(all: &[(&str, &[&str])]) -> World {
 }
 
 fn changes(w: &World) -> Vec<UserChange> {
-    let next = users::next(w, &grants::current(w)).unwrap();
+    let next = users::sync_with_grants(w, &grants::current(w)).unwrap();
     enforce(w, &next);
     let Next::Do(Step::ChangeUsers(changes)) = next else { panic!() };
     changes.concat()
@@ -95,11 +95,11 @@ fn only_the_charms_own_users_are_changed() {
 
 /// Makes all the changes of users that are due.
 fn converge(w: &mut World) {
-    if users::next(w, &grants::current(w)).is_some() {
+    if users::sync_with_grants(w, &grants::current(w)).is_some() {
         let all = changes(w);
         apply(w, &all);
     }
-    assert_eq!(users::next(w, &grants::current(w)), None);
+    assert_eq!(users::sync_with_grants(w, &grants::current(w)), None);
 }
 
 /// The roles of a user, without those that only mark it; `None` if there is no such user.
@@ -154,7 +154,7 @@ fn released_users_stay_as_the_operator_makes_them() {
     w.related.push(consumer("db:12"));
     for change in [UserChange::Disable, UserChange::Enable] {
         apply(&mut w, &[change]);
-        assert_eq!(users::next(&w, &grants::current(&w)), None);
+        assert_eq!(users::sync_with_grants(&w, &grants::current(&w)), None);
     }
     w.juju.options.as_mut().unwrap().access.by_role = true;
     converge(&mut w);

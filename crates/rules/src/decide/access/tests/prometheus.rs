@@ -26,7 +26,7 @@ fn no_member_admits_prometheus_even_before_its_next_hook() {
         assert_eq!(Some(&pair), w.peers.access.grants[TAG].pair().as_ref(), "{mode}");
         assert_eq!(cluster.ports(&Certificate::leaf(&pair.certificate).unwrap()), [0, 0], "{mode}");
         assert_eq!(listed(&w, "client-prometheus"), "client-prometheus-9: metrics only", "{mode}");
-        assert_eq!(port_trust::next(&w), None, "{mode}");
+        assert_eq!(port_trust::sync_files(&w), None, "{mode}");
     }
 }
 

@@ -166,7 +166,10 @@ fn a_removed_unit_keeps_its_store() {
     let mut w = new_cluster();
     w.juju.event = Event::Leaving(LeavingHook::Stop);
     assert_eq!(record_state(&w), None);
-    assert_eq!(backups::next(&w), Some(Next::Do(Step::RemoveBackupService { may_be_mistake: false })));
+    assert_eq!(
+        backups::sync_service(&w),
+        Some(Next::Do(Step::RemoveBackupService { may_be_mistake: false }))
+    );
 }
 
 #[test]

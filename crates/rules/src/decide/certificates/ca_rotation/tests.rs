@@ -32,13 +32,13 @@ fn a_member_that_publishes_nothing_stops_the_change() {
         let trusted = (*unit != etcd2).then(|| authority().union(&other()));
         peer.trust = UnitTrust { trusted, ..peer.trust.clone() };
     }
-    assert_eq!(next(&w), None);
+    assert_eq!(rotate(&w), None);
     assert_eq!(
         awaited(&w).unwrap().to_string(),
         "Changing the CA: step 1 of 3: waiting until etcd/2 trusts the new CA"
     );
     w.peers.units.remove(&etcd2);
-    assert_eq!(next(&w), None, "its member is still there");
+    assert_eq!(rotate(&w), None, "its member is still there");
 }
 
 /// Its disk is full, and the others only see that it does not trust the new CA.
@@ -46,10 +46,10 @@ fn a_member_that_publishes_nothing_stops_the_change() {
 fn a_unit_that_cannot_write_its_files_says_so() {
     let mut w = settled(0, &three());
     w.authority.answer = AuthorityReply::Usable(of_other());
-    assert!(matches!(next(&w), Some(Next::Do(Step::WriteTrusted { .. }))));
+    assert!(matches!(rotate(&w), Some(Next::Do(Step::WriteTrusted { .. }))));
     w.attempts.failed.insert(StepKind::WriteTrusted, "no space left on device".into());
     let told = "waiting Writing the trusted certificate authorities: no space left on device";
-    assert_eq!((next(&w), failure(&w).unwrap().status().to_string()), (None, told.to_owned()));
+    assert_eq!((rotate(&w), failure(&w).unwrap().status().to_string()), (None, told.to_owned()));
 }
 
 #[test]
@@ -57,13 +57,13 @@ fn a_member_with_an_expired_certificate_switches_at_once() {
     let mut w = settled(0, &three());
     w.authority.answer = AuthorityReply::Usable(of_other());
     w.host.tls.certificates.as_mut().unwrap().not_after_s = w.now_s - 1;
-    assert_eq!(next(&w), Some(Next::Do(Step::StopService)));
+    assert_eq!(rotate(&w), Some(Next::Do(Step::StopService)));
     w.host.server.service = Service::Stopped;
-    let Some(Next::Do(Step::WriteCredentials(new))) = next(&w) else { panic!("{:?}", next(&w)) };
+    let Some(Next::Do(Step::WriteCredentials(new))) = rotate(&w) else { panic!("{:?}", rotate(&w)) };
     assert_eq!(Bundle::parse(&new.ca).unwrap(), authority().union(&other()).sorted());
     w.host.server.service = Service::Running;
     w.attempts.failed.insert(StepKind::WriteCredentials, "no space left on device".into());
-    assert!(!matches!(next(&w), Some(Next::Do(Step::StopService))), "it would only start and stop again");
+    assert!(!matches!(rotate(&w), Some(Next::Do(Step::StopService))), "it would only start and stop again");
 }
 
 /// All units share it, so it expires everywhere at the same time.
@@ -89,7 +89,7 @@ fn members_stop_one_after_the_other_if_only_the_clients_certificate_has_expired(
     w.etcd.membership = Membership::Unconfirmed { cause: "bad certificate".into(), last_known: vec![] };
     install(&mut w, &old, &before);
     w.authority.answer = AuthorityReply::Usable(new.clone());
-    assert_eq!(next(&w), None);
+    assert_eq!(rotate(&w), None);
     let told = "Changing the CA: step 1 of 3: waiting until etcd/0 trusts the new CA";
     assert_eq!(awaited(&w).unwrap().to_string(), told);
     let etcd0: UnitName = "etcd/0".parse().unwrap();
@@ -98,9 +98,9 @@ fn members_stop_one_after_the_other_if_only_the_clients_certificate_has_expired(
     assert_eq!(awaited(&w).unwrap().to_string(), told, "it may be the one that has stopped");
     first.trust.trusted = Some(before.union(&after));
     w.peers.units.insert(etcd0, first);
-    assert_eq!(next(&w), Some(Next::Do(Step::StopService)));
+    assert_eq!(rotate(&w), Some(Next::Do(Step::StopService)));
     w.host.server.service = Service::Stopped;
-    let Some(Next::Do(Step::WriteCredentials(files))) = next(&w) else { panic!("{:?}", next(&w)) };
+    let Some(Next::Do(Step::WriteCredentials(files))) = rotate(&w) else { panic!("{:?}", rotate(&w)) };
     assert_eq!(files.server_certificate, old.server_certificate, "the others trust no other yet");
     assert_eq!(files.shared, new.shared);
 }
@@ -116,7 +116,7 @@ fn a_member_whose_ca_is_not_valid_switches_at_once() {
         install(&mut w, &old, &Bundle::parse(&old.ca).unwrap());
         assert!(w.host.tls.certificates.as_ref().unwrap().not_after_s > w.now_s);
         w.authority.answer = AuthorityReply::Usable(new);
-        assert_eq!(next(&w), Some(Next::Do(Step::StopService)));
+        assert_eq!(rotate(&w), Some(Next::Do(Step::StopService)));
     }
 }
 
@@ -157,13 +157,13 @@ fn half_written_files_are_completed_without_a_quorum() {
     let trust = UnitTrust { trusted: Some(both.clone()), needed: Some(both.clone()), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = trust.clone());
     install(&mut w, &old, &both);
-    assert_eq!(next(&w), None, "the others may not trust the new certificates yet");
+    assert_eq!(rotate(&w), None, "the others may not trust the new certificates yet");
     let server_key = Credentials { server_key: new.server_key.clone(), ..old.clone() };
     let mut client_key = old;
     client_key.shared.as_mut().unwrap().key = new.server_key.clone();
     for half in [server_key, client_key] {
         install(&mut w, &half, &both);
-        assert_eq!(next(&w), write(&new, &both));
+        assert_eq!(rotate(&w), write(&new, &both));
     }
 }
 
@@ -178,11 +178,11 @@ fn the_old_ca_stays_trusted_while_a_units_databag_cannot_be_read() {
     w.authority.answer = AuthorityReply::Usable(new);
     let told = UnitTrust { trusted: Some(both), needed: Some(after.clone()), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = told.clone());
-    assert_eq!(next(&w), trust(&w, &after));
+    assert_eq!(rotate(&w), trust(&w, &after));
     let etcd3: UnitName = "etcd/3".parse().unwrap();
     w.peers.expected.as_mut().unwrap().insert(etcd3.clone());
     w.peers.units.insert(etcd3, Peer { unread: Some("permission denied".into()), ..Peer::default() });
-    assert_eq!(next(&w), None);
+    assert_eq!(rotate(&w), None);
     let waits = "Changing the CA: step 2 of 3: waiting until etcd/3 uses the new CA";
     assert_eq!(awaited(&w).unwrap().to_string(), waits);
 }
@@ -197,7 +197,7 @@ fn a_new_ca_that_comes_together_with_the_old_one_is_still_new() {
     install(&mut w, &old, &both);
     let trust = UnitTrust { trusted: Some(before.clone()), needed: Some(before), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = trust.clone());
-    assert_eq!(next(&w), None, "the others do not trust it yet");
+    assert_eq!(rotate(&w), None, "the others do not trust it yet");
     w.peers.units.values_mut().for_each(|peer| peer.trust.trusted = Some(both.clone()));
-    assert_eq!(next(&w), write(&new, &both));
+    assert_eq!(rotate(&w), write(&new, &both));
 }

@@ -17,7 +17,7 @@ pub(crate) fn is_due(host: &Host) -> bool {
 }
 
 /// The server need not run: a full disk may be what has stopped it.
-pub(super) fn next(w: &World) -> Option<Next> {
+pub(super) fn grow(w: &World) -> Option<Next> {
     if !is_due(&w.host) {
         return None;
     }

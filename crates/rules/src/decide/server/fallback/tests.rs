@@ -64,9 +64,9 @@ fn a_rejected_change_is_tried_again_when_the_address_changes() {
     let mut bound = rolled_back(|options| options.bind_to_all_interfaces = false);
     let mut unbound = rolled_back(|options| options.heartbeat_interval_ms = 150);
     for w in [&mut bound, &mut unbound] {
-        assert_eq!(super::next(w), None);
+        assert_eq!(super::end_or_reopen_change(w), None);
         let peer = w.addresses.peer.take();
-        assert_eq!(super::next(w), None);
+        assert_eq!(super::end_or_reopen_change(w), None);
         (w.addresses.peer, w.addresses.peer_bind) = (peer, Some("10.0.0.151".into()));
         judge(w);
         assert_eq!(own_refusal(w), None);

@@ -45,7 +45,7 @@ fn assert_prevented(w: &World, step: Step, changes: &[fn(&mut World)]) {
     for (at, change) in changes.iter().chain(&common).enumerate() {
         let mut w = w.clone();
         change(&mut w);
-        assert_eq!(next(&w), None, "{at}");
+        assert_eq!(end_alarm(&w), None, "{at}");
         assert!(verdict(&w, &decision).is_err(), "{at}");
     }
 }
@@ -68,7 +68,7 @@ fn only_the_history_of_kubernetes_is_compacted() {
 fn the_space_in_use_is_measured_once_and_health_still_names_the_alarm() {
     let mut w = full(1, 2000);
     w.host.member.no_space.compacted_s = Some(w.now_s);
-    assert_eq!(next(&w), None);
+    assert_eq!(end_alarm(&w), None);
     w.attempts.done.clear();
     assert_prevented(&w, Step::MeasureFullDatabase, &[]);
     assert!(Diagnosis::of(&w, None).status.unwrap().to_string().starts_with("NOSPACE alarm"));
@@ -110,9 +110,9 @@ fn a_member_is_defragmented_again_once_its_data_has_shrunk_by_a_tenth_of_the_quo
 fn a_recent_defragmentation_delays_neither_a_compaction_nor_a_measurement() {
     let mut w = regrown(1, 1600, 1600);
     w.attempts.done.clear();
-    assert_eq!(next(&w), Some(Next::Do(Step::CompactFullDatabase)));
+    assert_eq!(end_alarm(&w), Some(Next::Do(Step::CompactFullDatabase)));
     w.host.member.no_space.compacted_s = Some(w.now_s);
-    assert_eq!(next(&w), Some(Next::Do(Step::MeasureFullDatabase)));
+    assert_eq!(end_alarm(&w), Some(Next::Do(Step::MeasureFullDatabase)));
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn members_take_turns_with_the_raft_leader_last() {
     let mut worlds = [0, 1, 2].map(|own| full(own, 20));
     for turn in [1, 2, 0] {
         for (own, w) in (0..).zip(&mut worlds) {
-            assert_eq!(next(w), (own == turn).then_some(Next::Do(Step::DefragmentFullDatabase)));
+            assert_eq!(end_alarm(w), (own == turn).then_some(Next::Do(Step::DefragmentFullDatabase)));
             resize(w, 100 + turn, 20);
         }
     }
