@@ -22,7 +22,7 @@ const REPLACE: &str = "to replace the internal CA, relate a certificate provider
 
 /// The internal CA with its key, for a unit that has something to sign.
 pub(crate) async fn at_hand(world: &World, tools: &Tools) -> Result<Pair> {
-    let record = &world.peers.authority;
+    let record = &world.peers.server_ca_record;
     if let Some(draft) = &world.host.tls.draft
         && record.is_replaced_by(draft, world.now_s)
     {
@@ -80,7 +80,7 @@ mod tests {
     #[tokio::test]
     async fn a_lost_key_comes_with_its_remedy() {
         let mut w = settled(0, &three());
-        w.peers.authority.certificate =
+        w.peers.server_ca_record.certificate =
             Some(etcd_charm_rules::issuing::server_ca("etcd", 2_000_000_000).unwrap().certificate);
         let juju = FakeTools::new().tool("secret-get", "echo 'ERROR secret not found' >&2; exit 1");
         let why = format!("{:#}", at_hand(&w, &juju.tools()).await.unwrap_err());

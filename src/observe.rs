@@ -38,7 +38,7 @@ use etcd_charm_rules::state::recovery::Recovery;
 use etcd_charm_rules::world::history::why_set_back;
 use etcd_charm_rules::world::recoveries::may_predate_recovery;
 use etcd_charm_rules::world::{
-    Attempts, Authority, AuthorityFacts, Data, Etcd, Host, JujuFacts, Membership, Reading, World, trial,
+    Attempts, Data, Etcd, Host, JujuFacts, Membership, Reading, ServerCa, ServerCaFacts, World, trial,
     versions,
 };
 pub use heard::heard;
@@ -177,14 +177,14 @@ pub async fn world(
         host.software.tracked_channel = channel::tracked(facts, &host, &etcd).await;
     }
     let now_s = clock::now_s();
-    let about_authority = AuthorityFacts {
+    let about_authority = ServerCaFacts {
         juju: &facts.juju,
-        bags: &facts.authority,
+        bags: &facts.server_ca_bags,
         request: facts.request.as_ref(),
         public_address: &facts.public_address,
     };
     let mut world = World {
-        authority: Authority::new(&about_authority, &host, now_s),
+        server_ca: ServerCa::new(&about_authority, &host, now_s),
         now_s,
         machine_up_s: clock::monotonic_us() / 1_000_000,
         booted_s: clock::booted_s(),

@@ -42,13 +42,13 @@ pub async fn publish(mut world: World, mut reason: Reason, tools: &Tools) -> Res
     let issued = issued.map(Option::flatten).map_err(|error| {
         let error = format!("{error:#}");
         tracing::error!(%error, "could not issue or share certificates");
-        match world.authority.kind {
+        match world.server_ca.kind {
             CertificateAuthority::Internal => CertificateReason::NotSigned { error },
             CertificateAuthority::Relation => CertificateReason::NotShared { error },
         }
     });
     if let Ok(Some(record)) = &issued {
-        world.juju.peers.authority = record.clone();
+        world.juju.peers.server_ca_record = record.clone();
     }
     let publication = publication::publication(&world, &token);
     for (relation, _) in &publication.unit {

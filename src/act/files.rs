@@ -46,11 +46,11 @@ pub(super) fn write_credentials(credentials: &Credentials, world: &World) -> Res
 }
 
 /// The mark is written before the file, so that no crash can lose it.
-pub(super) fn write_trusted(authorities: &str, restart: bool, world: &World) -> Result<()> {
+pub(super) fn write_trusted(cas: &str, restart: bool, world: &World) -> Result<()> {
     if restart {
         mark_restart(world)?;
     }
-    record::write_file(format!("{COMMON}/ca.crt"), authorities, 0o644)
+    record::write_file(format!("{COMMON}/ca.crt"), cas, 0o644)
 }
 
 pub(super) async fn trust_authority(ca: &str) -> Result<()> {

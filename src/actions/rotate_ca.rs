@@ -45,7 +45,7 @@ pub(super) async fn run(call: Call<'_>, world: &World, given: &Parameters) -> Re
 fn effects(world: &World, plan: &Plan) -> Results {
     let mut results = Results::new();
     let mut replaced = vec!["member CA", "client CA"];
-    if world.authority.is_internal() {
+    if world.server_ca.is_internal() {
         replaced.push("internal server CA");
     } else {
         results.insert("warning".to_owned(), provider_warning(world, plan));
@@ -86,7 +86,7 @@ fn time_for_clients(world: &World, plan: &Plan) -> String {
 /// What the rotation leaves of a provider's certificates, and how to end that.
 fn provider_warning(world: &World, plan: &Plan) -> String {
     let server_keys = if plan.replaces_server_keys { "" } else { " and the server keys" };
-    let provider = world.authority.relation.as_ref().map(|(_, application)| application.as_str());
+    let provider = world.server_ca.relation.as_ref().map(|(_, application)| application.as_str());
     let unchanged = format!(
         "the server CA of {}{server_keys} will not change",
         provider.unwrap_or("the removed provider")

@@ -23,7 +23,7 @@ use etcd_charm_rules::decide::versions::install;
 use etcd_charm_rules::decide::{self, Next};
 use etcd_charm_rules::options::EnableV2;
 use etcd_charm_rules::step::Step;
-use etcd_charm_rules::world::{AuthorityReply, ConfigFile, Data, Reading, Service, Source, World};
+use etcd_charm_rules::world::{ConfigFile, Data, Reading, ServerCaReply, Service, Source, World};
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
@@ -126,7 +126,7 @@ pub(super) async fn run(
 
 /// Checks everything that can be known before anything is touched.
 async fn check(world: &World, options: &package::PackageOptions) -> Result<Size> {
-    if world.host.tls.credentials.is_none() && !matches!(world.authority.answer, AuthorityReply::Usable(_)) {
+    if world.host.tls.credentials.is_none() && !matches!(world.server_ca.answer, ServerCaReply::Usable(_)) {
         bail!(
             "this unit has no certificates yet; relate etcd to a certificate provider and run the action \
              again"

@@ -14,11 +14,11 @@ use etcd_charm_ports::juju::{Context, GoalState, RelationId, ToolError, Tools, U
 use etcd_charm_rules::event::Event;
 use etcd_charm_rules::options::{Options, WantedChannel};
 use etcd_charm_rules::relations::access::AccessList;
-use etcd_charm_rules::relations::authority::AuthorityRecord;
+use etcd_charm_rules::relations::authority::ServerCaRecord;
 use etcd_charm_rules::relations::certificates::Request;
 use etcd_charm_rules::relations::cluster::{ClusterRecord, UnitRecord};
 use etcd_charm_rules::world::{
-    AuthorityBags, JujuFacts, Leadership, Peer, Peers, Reading, SnapdSays, Source, World,
+    JujuFacts, Leadership, Peer, Peers, Reading, ServerCaBags, SnapdSays, Source, World,
 };
 use futures_util::future::join_all;
 use tokio::sync::OnceCell;
@@ -30,7 +30,7 @@ use crate::sealing;
 pub struct Facts {
     /// The part that every [`World`] gets unchanged.
     pub juju: JujuFacts,
-    pub(super) authority: AuthorityBags,
+    pub(super) server_ca_bags: ServerCaBags,
     /// The names that this unit wants to request, as far as its bindings and the options say.
     pub(super) request: Option<Request>,
     /// Where clients outside the cloud reach it.
@@ -78,7 +78,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     if leadership == Leadership::Leader {
         unread.extend(relations::read_shared(&mut related, unit, tools).await);
     }
-    let authority = AuthorityBags::take(&mut related, &unread, unit);
+    let authority = ServerCaBags::take(&mut related, &unread, unit);
     for one in &unread {
         tracing::warn!("{one}");
     }
@@ -126,7 +126,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     };
     Ok(Facts {
         juju,
-        authority,
+        server_ca_bags: authority,
         request,
         public_address,
         storage,
@@ -142,7 +142,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
 async fn open(peers: &mut Peers, event: &Event, tools: &Tools) -> Result<()> {
     peers.exposed = sealing::exposed(&peers.application);
     let opened = sealing::open(&mut peers.application, tools).await;
-    peers.authority = AuthorityRecord::read(&peers.application);
+    peers.server_ca_record = ServerCaRecord::read(&peers.application);
     peers.access = AccessList::read(&peers.application);
     if event.is_leaving() { Ok(()) } else { opened }
 }

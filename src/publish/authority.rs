@@ -6,7 +6,7 @@ use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::decide::certificates::client_certificates::{forgets_authority, to_share};
 use etcd_charm_rules::decide::certificates::internal_authority::to_issue;
 use etcd_charm_rules::issuing;
-use etcd_charm_rules::relations::authority::{AuthorityRecord, KEY};
+use etcd_charm_rules::relations::authority::{KEY, ServerCaRecord};
 use etcd_charm_rules::relations::changes;
 use etcd_charm_rules::world::World;
 
@@ -17,7 +17,7 @@ use crate::{authority_key, sealing};
 ///
 /// # Errors
 /// The authority's key cannot be read or stored; the other units keep waiting.
-pub(super) async fn issue(world: &World, tools: &Tools) -> Result<Option<AuthorityRecord>> {
+pub(super) async fn issue(world: &World, tools: &Tools) -> Result<Option<ServerCaRecord>> {
     let mut key = None;
     let (record, done) = if let Some(record) = to_share(world) {
         // The internal CA is deleted with its key once nobody trusts it.

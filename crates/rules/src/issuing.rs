@@ -8,7 +8,7 @@ use etcd_charm_ports::etcd::ROOT;
 use etcd_charm_ports::tls::{self, Authority, Certificate, DAY_S, Request, Validity};
 
 use crate::decide::certificates::internal_authority::Issue;
-use crate::relations::access::{Authorities, Holder, metrics_serial};
+use crate::relations::access::{CaGeneration, Holder, metrics_serial};
 use crate::relations::authority::{Draft, SHARED_NAME};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{OF_CLIENTS, OF_MEMBERS};
@@ -79,10 +79,10 @@ pub fn sign_all(issue: &mut Issue, ca: &Pair, now_s: u64) -> Result<()> {
 }
 
 /// A new generation of the member CA and the client CA.
-pub fn generation(now_s: u64) -> Result<Authorities> {
+pub fn generation(now_s: u64) -> Result<CaGeneration> {
     let (id, validity) = (random(), validity(now_s, LONG_BEFORE_S, CA_DAYS));
     let create = |name: &str| create(&format!("{name}{id:.16}"), validity);
-    Ok(Authorities { members: create(OF_MEMBERS)?, clients: create(OF_CLIENTS)? })
+    Ok(CaGeneration { members: create(OF_MEMBERS)?, clients: create(OF_CLIENTS)? })
 }
 
 /// The lifetime of this CA, cut at `until_s` (Unix time, in seconds).
@@ -117,7 +117,7 @@ pub fn password_client(ca: &Pair, name: &str, until_s: u64) -> Result<Pair> {
 /// in the data can lock the charm out.
 pub fn identity(identity: &Identity, w: &World) -> Result<[Pair; 2]> {
     let signed = w.host.tls.credentials.as_ref().context("this unit has no server certificate")?;
-    let Identity::Own(Authorities { members, clients }) = identity else {
+    let Identity::Own(CaGeneration { members, clients }) = identity else {
         let shared = signed.shared.clone().context("this unit has no client certificate")?;
         return Ok([signed.server(), shared]);
     };

@@ -105,7 +105,7 @@ pub enum Step {
     #[display("Writing the trusted certificate authorities")]
     WriteTrusted {
         /// PEM.
-        authorities: String,
+        cas: String,
         /// The running server needs a restart before it uses the file.
         restart: bool,
     },

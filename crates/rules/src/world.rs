@@ -64,7 +64,7 @@ pub mod versions;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use attempts::Attempts;
-pub use authority::{Authority, AuthorityBags, AuthorityFacts, AuthorityReply};
+pub use authority::{ServerCa, ServerCaBags, ServerCaFacts, ServerCaReply};
 pub use certificates::InstalledCertificates;
 pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
@@ -92,7 +92,7 @@ use crate::event::Event;
 use crate::options::{OptionError, Options};
 use crate::relations::Endpoint;
 use crate::relations::access::{AccessList, Grant, Holder};
-use crate::relations::authority::{AuthorityRecord, REQUEST};
+use crate::relations::authority::{REQUEST, ServerCaRecord};
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::relations::port_trust::UnitPortTrust;
@@ -105,7 +105,7 @@ pub struct World {
     #[deref]
     pub juju: JujuFacts,
     /// The certificate authority.
-    pub authority: Authority,
+    pub server_ca: ServerCa,
     /// The attached instance of storage `data`.
     pub storage: Option<Attached>,
     /// This machine.
@@ -199,7 +199,7 @@ pub struct Peers {
     /// The application's record, read from the two above.
     pub cluster: ClusterRecord,
     /// The internal CA.
-    pub authority: AuthorityRecord,
+    pub server_ca_record: ServerCaRecord,
     /// Who has access, as last recorded.
     pub access: AccessList,
     /// The other units that have joined the relation.

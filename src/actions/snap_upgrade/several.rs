@@ -12,7 +12,7 @@ use etcd_charm_ports::process::Run;
 use etcd_charm_ports::tls::Bundle;
 use etcd_charm_rules::decide::server::ports;
 use etcd_charm_rules::world::naming::unit_or_name;
-use etcd_charm_rules::world::{AuthorityReply, Data, World};
+use etcd_charm_rules::world::{Data, ServerCaReply, World};
 
 use super::disks;
 use crate::act;
@@ -48,8 +48,8 @@ pub(super) async fn check(world: &World, options: &package::PackageOptions) -> R
 }
 
 async fn may_move(world: &World, options: &package::PackageOptions) -> Result<Lock> {
-    let ((Some(pem), _) | (None, AuthorityReply::Usable(pem))) =
-        (&world.host.tls.credentials, &world.authority.answer)
+    let ((Some(pem), _) | (None, ServerCaReply::Usable(pem))) =
+        (&world.host.tls.credentials, &world.server_ca.answer)
     else {
         bail!("this unit has no certificates yet");
     };
@@ -107,7 +107,7 @@ fn fits(world: &World, surveyed: &[Surveyed]) -> Result<()> {
 
 /// Checks that the other members will accept the snap's certificates. Assumes that all members trust the same
 /// authorities.
-fn trusts(options: &package::PackageOptions, authorities: &str) -> Result<()> {
+fn trusts(options: &package::PackageOptions, cas: &str) -> Result<()> {
     let file = options
         .get("ETCD_PEER_TRUSTED_CA_FILE")
         .context("the members do not use TLS for peer connections")?;
@@ -115,9 +115,8 @@ fn trusts(options: &package::PackageOptions, authorities: &str) -> Result<()> {
     let trusted = trusted.with_context(|| format!("{file} does not exist"))?;
     let trusted =
         Bundle::parse(&String::from_utf8_lossy(&trusted)).with_context(|| format!("cannot parse {file}"))?;
-    let authorities =
-        Bundle::parse(authorities).context("cannot parse the certificate provider's CA certificate")?;
-    ensure!(trusted.contains_all(&authorities), "{file} does not contain the certificate provider's CA");
+    let cas = Bundle::parse(cas).context("cannot parse the certificate provider's CA certificate")?;
+    ensure!(trusted.contains_all(&cas), "{file} does not contain the certificate provider's CA");
     Ok(())
 }
 

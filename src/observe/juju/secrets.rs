@@ -22,11 +22,14 @@ pub(super) async fn read(
     };
     let askers =
         related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient && leadership == Leadership::Leader);
-    let wishes =
-        askers.filter_map(|one| etcd_client::wishes(one.said_by_application.known()?).ok()).flatten();
+    let access_requests = askers
+        .filter_map(|one| etcd_client::access_requests(one.said_by_application.known()?).ok())
+        .flatten();
     // Any other text would be taken for the label of one of this application's own secrets.
-    let theirs: Vec<String> =
-        wishes.filter_map(|wish| wish.secret_mtls).filter(|id| id.starts_with("secret:")).collect();
+    let theirs: Vec<String> = access_requests
+        .filter_map(|request| request.secret_mtls)
+        .filter(|id| id.starts_with("secret:"))
+        .collect();
     let mut all = BTreeMap::new();
     for id in for_stores.chain(identity).chain(theirs.iter().map(String::as_str)) {
         all.insert(id.to_owned(), content(context, id, tools).await);

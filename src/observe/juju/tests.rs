@@ -41,7 +41,7 @@ async fn an_unreadable_relation_affects_only_itself() {
         ["db:7 permission denied", "prometheus:9 permission denied", "certificates:1 permission denied"]
     );
 
-    let authority = AuthorityBags::take(&mut consumers, &unread, &unit("etcd/0"));
+    let authority = ServerCaBags::take(&mut consumers, &unread, &unit("etcd/0"));
     assert_eq!(authority.relation.unwrap().0.to_string(), "certificates:1", "it is there");
     assert!(matches!(authority.signed, CsrReplies::Unreadable(_)));
 }

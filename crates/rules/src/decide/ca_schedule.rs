@@ -9,7 +9,7 @@ use crate::reason::Warning;
 use crate::relations::access::Holder;
 use crate::relations::port_trust::generation;
 use crate::world::limits::CA_NOTICE_DAYS;
-use crate::world::{AuthorityReply, World};
+use crate::world::{ServerCaReply, World};
 
 const NOTICE_S: u64 = CA_NOTICE_DAYS * 86_400;
 
@@ -49,7 +49,7 @@ impl End {
 }
 
 fn internal_ca(w: &World) -> Option<Certificate> {
-    Certificate::leaf(w.peers.authority.certificate.as_ref().filter(|_| w.authority.is_internal())?)
+    Certificate::leaf(w.peers.server_ca_record.certificate.as_ref().filter(|_| w.server_ca.is_internal())?)
 }
 
 /// The member CA is replaced together with the client CA.
@@ -101,7 +101,7 @@ pub fn admitted_until(w: &World, leaf: &Certificate, holder: Holder) -> End {
 /// When the server CA that has issued this certificate expires, or an intermediate CA if that is earlier.
 fn end_of_server_ca(w: &World, leaf: &Certificate) -> Option<End> {
     let trusted = &w.host.tls.certificates.as_ref()?.trusted;
-    let pairs = w.peers.authority.consumers.values().chain(w.host.shared_pair());
+    let pairs = w.peers.server_ca_record.consumers.values().chain(w.host.shared_pair());
     let mut chains = pairs.map(|pair| pair.certificate.clone());
     let chain =
         chains.find(|pem| Certificate::leaf(pem).as_ref() == Some(leaf)).unwrap_or_else(|| leaf.to_pem());
@@ -121,7 +121,7 @@ pub fn packed_until(w: &World, certificate: &str, holder: Holder) -> Option<End>
     if lacks_ca || is_of_old_ca {
         return Some(End { at_s: w.now_s, cause: Cause::ServerCaChange });
     }
-    let end = |ca: &Certificate| match w.authority.is_internal() {
+    let end = |ca: &Certificate| match w.server_ca.is_internal() {
         true => End::new(ca.due_s(), Cause::ServerCaChange),
         false => End::new(ca.not_after_s, Cause::ServerCaLifetime),
     };
@@ -133,8 +133,8 @@ pub(super) fn server_cas(w: &World) -> Option<Bundle> {
     if let Some(ca) = internal_ca(w) {
         return Bundle::parse(&ca.to_pem()).ok();
     }
-    match &w.authority.answer {
-        AuthorityReply::Usable(new) => {
+    match &w.server_ca.answer {
+        ServerCaReply::Usable(new) => {
             Some(tls::issuers(&new.server_certificate, &Bundle::parse(&new.ca).ok()?))
         }
         _ => Some(w.host.tls.certificates.as_ref()?.issuers.clone()),
@@ -143,6 +143,6 @@ pub(super) fn server_cas(w: &World) -> Option<Bundle> {
 
 /// Whether the authority no longer hands out the CA that has signed this certificate.
 fn is_superseded(w: &World, certificate: &str) -> bool {
-    let AuthorityReply::Usable(new) = &w.authority.answer else { return false };
+    let ServerCaReply::Usable(new) = &w.server_ca.answer else { return false };
     Bundle::parse(&new.ca).is_ok_and(|cas| tls::issuers(certificate, &cas) == Bundle::default())
 }

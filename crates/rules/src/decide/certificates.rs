@@ -20,7 +20,7 @@ use crate::relations::changes;
 use crate::relations::csr::CsrReplies;
 use crate::step::{Step, StepKind};
 use crate::world::limits::CERTIFICATE_LAST_DAYS;
-use crate::world::{AuthorityReply, Credentials, InstalledCertificates, Unread, World, clock};
+use crate::world::{Credentials, InstalledCertificates, ServerCaReply, Unread, World, clock};
 
 /// Gets this unit its certificates from the server CA, and follows their renewal and a change of that CA.
 pub(crate) fn obtain_or_renew(w: &World) -> Option<Next> {
@@ -31,9 +31,9 @@ pub(crate) fn obtain_or_renew(w: &World) -> Option<Next> {
 }
 
 fn take(w: &World) -> Option<Next> {
-    match (&w.host.tls.credentials, &w.authority.answer) {
+    match (&w.host.tls.credentials, &w.server_ca.answer) {
         // Files that contain no certificates are useless.
-        (files, AuthorityReply::Usable(new)) if files.is_none() || w.host.tls.certificates.is_none() => {
+        (files, ServerCaReply::Usable(new)) if files.is_none() || w.host.tls.certificates.is_none() => {
             // The others may be changing their authority right now.
             let ca = ca_rotation::needed(w).to_pem();
             Some(Next::Do(Step::WriteCredentials(Credentials { ca, ..new.clone() })))
@@ -48,8 +48,8 @@ pub(crate) fn trouble(w: &World) -> Option<Reason> {
     if clock::is_behind_others(w) {
         return Some(CertificateReason::ClockBehind.into());
     }
-    let authority = match &w.authority.relation {
-        _ if w.authority.is_internal() => "the internal CA",
+    let authority = match &w.server_ca.relation {
+        _ if w.server_ca.is_internal() => "the internal CA",
         Some((_, authority)) => authority,
         None => {
             return Some(
@@ -57,26 +57,26 @@ pub(crate) fn trouble(w: &World) -> Option<Reason> {
             );
         }
     };
-    match &w.authority.answer {
+    match &w.server_ca.answer {
         // Reported in addition to the healthy status: etcd keeps running with what it has.
-        AuthorityReply::Refused(_) if unread(w).is_some() => None,
+        ServerCaReply::Refused(_) if unread(w).is_some() => None,
         // The authority has had no time to answer the current request.
-        AuthorityReply::Refused(_) if is_news(w) || created_pairs::answer_due_s(w).is_some() => None,
-        AuthorityReply::Refused(why) => {
+        ServerCaReply::Refused(_) if is_news(w) || created_pairs::answer_due_s(w).is_some() => None,
+        ServerCaReply::Refused(why) => {
             Some(CertificateReason::Unusable { authority: authority.to_owned(), why: why.to_string() }.into())
         }
-        AuthorityReply::Usable(_) => rejected(w, authority).or_else(|| {
+        ServerCaReply::Usable(_) => rejected(w, authority).or_else(|| {
             let failure = ca_rotation::failure(w)?;
             not_renewed(w).or(Some(failure))
         }),
-        AuthorityReply::Nothing | AuthorityReply::Incomplete(_) => rejected(w, authority),
+        ServerCaReply::Nothing | ServerCaReply::Incomplete(_) => rejected(w, authority),
     }
 }
 
 /// What a related authority has withdrawn, or does not sign. Certificates in use stay: etcd does not ask the
 /// authority whether they have been revoked.
 fn rejected(w: &World, authority: &str) -> Option<Reason> {
-    if w.authority.is_internal() {
+    if w.server_ca.is_internal() {
         return None;
     }
     if let Some(whose) = related_authority::withdrawn(w) {
@@ -95,7 +95,7 @@ pub(crate) fn expired(w: &World) -> Option<Reason> {
     }
     let has_expired = certificates.days_left(w.now_s, |_| true).is_some_and(|days| days < 0);
     let what = if has_expired { "have expired" } else { "are not valid yet" };
-    let awaited = || format!("waiting for new ones from {}", w.authority.signer());
+    let awaited = || format!("waiting for new ones from {}", w.server_ca.signer());
     let cause = trouble(w).or_else(|| ca_rotation::awaited(w).map(Reason::from));
     let why = cause.map_or_else(awaited, |cause| cause.to_string());
     Some(CertificateReason::Expired { what, why }.into())
@@ -113,12 +113,12 @@ pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
         0 => "expire within a day".to_owned(),
         _ => format!("expire within {} days", days + 1),
     };
-    let (authority, application) = (w.authority.signer().to_owned(), w.unit.application());
+    let (authority, application) = (w.server_ca.signer().to_owned(), w.unit.application());
     let remedy = if w.is_outdated() {
         "upgrade etcd to 3.4 now (set channel to each minor version in turn); the charm can request new \
          certificates only after that"
             .to_owned()
-    } else if w.authority.is_internal() {
+    } else if w.server_ca.is_internal() {
         "check the leader's status".to_owned()
     } else {
         format!(
@@ -130,13 +130,13 @@ pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
 
 /// The related authority, if it is in use and cannot be read.
 fn unread(w: &World) -> Option<&Unread> {
-    w.why_unread("certificates").filter(|_| !w.authority.is_internal())
+    w.why_unread("certificates").filter(|_| !w.server_ca.is_internal())
 }
 
 /// An authority of the older protocol has not seen this unit's current request yet.
 fn is_news(w: &World) -> bool {
-    let asked = created_pairs::requests(w).filter(|_| w.authority.signed == CsrReplies::Silent);
-    asked.is_some_and(|requests| !changes(&w.authority.published, &requests).is_empty())
+    let asked = created_pairs::requests(w).filter(|_| w.server_ca.signed == CsrReplies::Silent);
+    asked.is_some_and(|requests| !changes(&w.server_ca.published, &requests).is_empty())
 }
 
 fn asking(w: &World) -> Reason {
@@ -147,10 +147,10 @@ fn asking(w: &World) -> Reason {
     if let Some(unread) = unread(w) {
         return CertificateReason::RelationUnread { unread: unread.clone() }.into();
     }
-    let authority = w.authority.signer().to_owned();
-    Reason::Certificate(match (w.attempts.failed(StepKind::MakeRequest), &w.authority.answer) {
+    let authority = w.server_ca.signer().to_owned();
+    Reason::Certificate(match (w.attempts.failed(StepKind::MakeRequest), &w.server_ca.answer) {
         (Some(error), _) => CertificateReason::RequestFailed { authority, error: error.to_owned() },
-        (None, AuthorityReply::Incomplete(what)) => {
+        (None, ServerCaReply::Incomplete(what)) => {
             CertificateReason::Incomplete { authority, what: what.to_string() }
         }
         (None, _) => CertificateReason::Requested { authority },
@@ -169,8 +169,8 @@ mod tests {
     fn an_unreadable_authority_is_reported_and_removes_nothing() {
         let why = "permission denied".to_owned();
         let unread = |mut w: World| {
-            w.authority.answer = AuthorityReply::Refused("cannot use relation-get: permission denied".into());
-            w.authority.signed = CsrReplies::Unreadable("permission denied".into());
+            w.server_ca.answer = ServerCaReply::Refused("cannot use relation-get: permission denied".into());
+            w.server_ca.signed = CsrReplies::Unreadable("permission denied".into());
             w.unread = vec![Unread { relation: "certificates:1".parse().unwrap(), why: why.clone() }];
             w
         };
@@ -194,11 +194,11 @@ mod tests {
         let told = |w: &World| done(crate::decide::next(w)).to_string();
         assert!(told(&w).contains("recover-quorum"), "{}", told(&w));
         set_lifetime(&mut w, Role::Server, -86_400..-1);
-        w.authority.answer = AuthorityReply::Nothing;
+        w.server_ca.answer = ServerCaReply::Nothing;
         let expired =
             "blocked This unit's certificates have expired, so nobody accepts them (check its clock too): ";
         assert_eq!(told(&w), format!("{expired}waiting for new ones from easyrsa"));
-        w.authority.relation = None;
+        w.server_ca.relation = None;
         assert!(told(&w).starts_with(&format!("{expired}Missing relation to certificate authority.")));
         (w.etcd.membership, w.peers.units) = (Membership::NobodyToAsk, Default::default());
         assert!(told(&w).starts_with(expired), "a single member: {}", told(&w));
@@ -228,7 +228,7 @@ mod tests {
     fn with_invalid_options_no_unit_waits_for_an_authority() {
         let mut w = ready(0);
         w.host.tls.credentials = None;
-        w.authority.answer = AuthorityReply::Nothing;
+        w.server_ca.answer = ServerCaReply::Nothing;
         let serde_json::Value::Object(values) = serde_json::json!({"port": 0}) else { panic!() };
         w.options = Options::parse(&values);
         let told = "blocked port: 0 is not a port; accepted: 1 to 65535";

@@ -23,12 +23,12 @@ fn a_new_unit_installs_then_asks_for_certificates() {
     assert!(matches!(next(&w), Next::Do(Step::InstallSnap(_))));
     let mut w = ready(0);
     w.host.tls.credentials = None;
-    w.authority.answer = AuthorityReply::Nothing;
+    w.server_ca.answer = ServerCaReply::Nothing;
     assert_eq!(done(next(&w)).to_string(), "waiting Requesting TLS certificates from easyrsa");
-    w.authority.answer = AuthorityReply::Incomplete("the client certificate");
+    w.server_ca.answer = ServerCaReply::Incomplete("the client certificate");
     let told = "waiting Requesting TLS certificates from easyrsa: waiting for the client certificate";
     assert_eq!(done(next(&w)).to_string(), told);
-    w.authority.relation = None;
+    w.server_ca.relation = None;
     let told = "Missing relation to certificate authority. Relate one, or run juju config etcd \
         certificate_authority=internal";
     assert_eq!(done(next(&w)).in_table(), told);
@@ -407,15 +407,15 @@ fn expiring_certificates_are_reported_in_time() {
 fn new_leaf_certificates_are_written_at_once() {
     let mut w = settled(0, &three());
     let renewed = Credentials { server_certificate: "renewed\n".into(), ..credentials() };
-    w.authority.answer = AuthorityReply::Usable(renewed.clone());
+    w.server_ca.answer = ServerCaReply::Usable(renewed.clone());
     assert_eq!(next(&w), Next::Do(Step::WriteCredentials(renewed)));
 }
 
 #[test]
 fn without_its_authority_etcd_keeps_running_and_the_status_says_so() {
     let mut w = settled(0, &three());
-    w.authority.relation = None;
-    w.authority.answer = AuthorityReply::Nothing;
+    w.server_ca.relation = None;
+    w.server_ca.answer = ServerCaReply::Nothing;
     assert!(done(next(&w)).to_string().starts_with("blocked Missing relation to certificate authority."));
 }
 

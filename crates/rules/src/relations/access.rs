@@ -48,14 +48,14 @@ pub fn metrics_serial() -> String {
 
 /// One generation of the member CA and the client CA, with their keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Authorities {
+pub struct CaGeneration {
     /// The member CA. It signs for members, and for proxies, which connect to the peer port.
     pub members: Pair,
     /// The client CA. It signs for clients.
     pub clients: Pair,
 }
 
-impl Authorities {
+impl CaGeneration {
     /// This generation as the ports trust it: the two certificates, without their keys.
     pub fn anchor(&self) -> Anchor {
         let (members, clients) = (self.members.certificate.clone(), self.clients.certificate.clone());
@@ -69,7 +69,7 @@ impl Authorities {
 #[serde(rename_all = "kebab-case", default)]
 pub struct AccessList {
     /// The current generation.
-    pub authorities: Option<Authorities>,
+    pub authorities: Option<CaGeneration>,
     /// Every member has trusted a member CA, so new units start with it.
     pub is_in_use: bool,
     /// Only the client CA signs for clients, or will once the client port has dropped the server CA.

@@ -124,7 +124,7 @@ impl Draft {
 
 /// The application's databag.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct AuthorityRecord {
+pub struct ServerCaRecord {
     /// Certificate of the internal CA, PEM; `None` if there is none.
     pub certificate: Option<String>,
     /// The `rotate-ca` action has asked for this CA to be replaced. The request is stored in the access list.
@@ -137,15 +137,15 @@ pub struct AuthorityRecord {
     pub issued: BTreeMap<String, String>,
 }
 
-impl AuthorityRecord {
+impl ServerCaRecord {
     /// From the application's databag.
-    pub fn read(bag: &Databag) -> AuthorityRecord {
+    pub fn read(bag: &Databag) -> ServerCaRecord {
         let text = |key: &str| bag.get(key).filter(|value| !value.is_empty()).cloned();
         let named =
             |prefix| bag.iter().filter_map(move |(key, value)| Some((key.strip_prefix(prefix)?, value)));
         // Anything unreadable is signed again.
         let pair = |(tag, text): (&str, &String)| Some((tag.to_owned(), serde_json::from_str(text).ok()?));
-        AuthorityRecord {
+        ServerCaRecord {
             certificate: text(CERTIFICATE),
             is_retired: text(CERTIFICATE)
                 .is_some_and(|ca| AccessList::read(bag).retired.internal_ca == Some(ca)),
@@ -186,10 +186,10 @@ impl AuthorityRecord {
 
     /// The record without the internal CA, which nobody trusts any more.
     #[must_use]
-    pub fn without_authority(&self) -> AuthorityRecord {
+    pub fn without_authority(&self) -> ServerCaRecord {
         let of_another = |pair: &Pair| !self.is_issuer_of(&pair.certificate);
         let consumers = self.consumers.iter().filter(|(_, pair)| of_another(pair));
-        AuthorityRecord {
+        ServerCaRecord {
             certificate: None,
             is_retired: false,
             client: self.client.clone().filter(of_another),
@@ -238,15 +238,15 @@ mod tests {
 
     #[test]
     fn the_record_can_be_read_back_and_drops_missing_units() {
-        let record = AuthorityRecord {
+        let record = ServerCaRecord {
             issued: BTreeMap::from([("etcd_0".to_owned(), "PEM".to_owned())]),
             consumers: BTreeMap::from([("db-7".to_owned(), draft().client)]),
-            ..AuthorityRecord::default().with(Some(&draft()), NOW_S)
+            ..ServerCaRecord::default().with(Some(&draft()), NOW_S)
         };
         let bag: Databag =
             record.write(&Databag::new()).into_iter().filter_map(|(k, v)| Some((k, v?))).collect();
-        assert_eq!(AuthorityRecord::read(&bag), record);
-        let without = AuthorityRecord { issued: BTreeMap::new(), consumers: BTreeMap::new(), ..record };
+        assert_eq!(ServerCaRecord::read(&bag), record);
+        let without = ServerCaRecord { issued: BTreeMap::new(), consumers: BTreeMap::new(), ..record };
         assert_eq!(without.write(&bag)["certificate-etcd_0"], None);
         assert_eq!(without.write(&bag)["consumer-db-7"], None);
     }
@@ -254,20 +254,20 @@ mod tests {
     #[test]
     fn forgetting_an_authority_keeps_certificates_of_another() {
         let (own, other) = (draft(), draft());
-        let record = AuthorityRecord {
+        let record = ServerCaRecord {
             issued: BTreeMap::from([("etcd_0".to_owned(), "PEM".to_owned())]),
             consumers: BTreeMap::from([
                 ("db-7".to_owned(), own.client.clone()),
                 ("db-8".to_owned(), other.client.clone()),
             ]),
-            ..AuthorityRecord::default().with(Some(&own), NOW_S)
+            ..ServerCaRecord::default().with(Some(&own), NOW_S)
         };
-        let rest = AuthorityRecord {
+        let rest = ServerCaRecord {
             consumers: BTreeMap::from([("db-8".to_owned(), other.client.clone())]),
-            ..AuthorityRecord::default()
+            ..ServerCaRecord::default()
         };
         assert_eq!(record.without_authority(), rest);
-        let of_other = AuthorityRecord { client: Some(other.client), ..record };
+        let of_other = ServerCaRecord { client: Some(other.client), ..record };
         assert!(of_other.without_authority().client.is_some());
     }
 
@@ -276,16 +276,16 @@ mod tests {
         let authority = draft().authority();
         let asked = Request::new("etcd-0", &[]).unwrap();
         let signed = authority.sign_member(&asked.csr_pem, "etcd-0", &[], VALIDITY).unwrap();
-        let record = AuthorityRecord {
+        let record = ServerCaRecord {
             certificate: Some(authority.certificate_pem),
             issued: BTreeMap::from([("etcd_0".to_owned(), signed.clone())]),
-            ..AuthorityRecord::default()
+            ..ServerCaRecord::default()
         };
         assert_eq!(record.certificate_for("etcd_0", &asked.csr_pem), Some(&signed));
         let renewed = Request::new("etcd-0", &[]).unwrap();
         assert_eq!(record.certificate_for("etcd_0", &renewed.csr_pem), None);
         assert_eq!(record.certificate_for("etcd_1", &asked.csr_pem), None);
-        let of_another = AuthorityRecord { certificate: Some(draft().certificate), ..record };
+        let of_another = ServerCaRecord { certificate: Some(draft().certificate), ..record };
         assert_eq!(of_another.certificate_for("etcd_0", &asked.csr_pem), None);
     }
 }

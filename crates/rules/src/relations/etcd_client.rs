@@ -25,12 +25,12 @@ pub(super) const ENDPOINT: Description = Description {
 pub const CERTIFICATE: &str = "mtls-cert";
 
 /// The most requests of one relation. Each costs two secrets, a user and a hook tool call.
-const WISHES_MAX: usize = 32;
+const REQUESTS_MAX: usize = 32;
 
 /// One request for a user.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
-pub struct Wish {
+pub struct AccessRequest {
     /// The id that the consumer has given the request; `None` in version 0, which has only one request.
     pub request_id: Option<String>,
     salt: Option<String>,
@@ -45,25 +45,30 @@ fn is_v1(bag: &Databag) -> bool {
 }
 
 /// The requests in the consumer's databag, or why they cannot be read. In version 1, those without an id are left out.
-pub fn wishes(bag: &Databag) -> Result<Vec<Wish>, String> {
+pub fn access_requests(bag: &Databag) -> Result<Vec<AccessRequest>, String> {
     if !is_v1(bag) {
-        let wish = |prefix: &String| Wish {
+        let request = |prefix: &String| AccessRequest {
             resource: prefix.clone(),
             secret_mtls: bag.get("secret-mtls").cloned(),
-            ..Wish::default()
+            ..AccessRequest::default()
         };
-        return Ok(bag.get("prefix").map(wish).into_iter().collect());
+        return Ok(bag.get("prefix").map(request).into_iter().collect());
     }
-    let all: Vec<Wish> = serde_json::from_str(bag.get("requests").map_or("[]", String::as_str))
+    let all: Vec<AccessRequest> = serde_json::from_str(bag.get("requests").map_or("[]", String::as_str))
         .map_err(|error| format!("its requests cannot be read: {}", etcd_charm_ports::json::why(&error)))?;
-    if all.len() > WISHES_MAX {
-        return Err(format!("it makes more than {WISHES_MAX} requests"));
+    if all.len() > REQUESTS_MAX {
+        return Err(format!("it makes more than {REQUESTS_MAX} requests"));
     }
-    let all: Vec<Wish> = all.into_iter().filter(|wish| wish.request_id.is_some()).collect();
-    if all.iter().flat_map(|wish| [&wish.request_id, &wish.salt]).flatten().any(|text| !is_plain(text)) {
+    let all: Vec<AccessRequest> = all.into_iter().filter(|request| request.request_id.is_some()).collect();
+    if all
+        .iter()
+        .flat_map(|request| [&request.request_id, &request.salt])
+        .flatten()
+        .any(|text| !is_plain(text))
+    {
         return Err(format!("the id and the salt of a request must {PLAIN}"));
     }
-    if BTreeSet::from_iter(all.iter().map(|wish| &wish.request_id)).len() < all.len() {
+    if BTreeSet::from_iter(all.iter().map(|request| &request.request_id)).len() < all.len() {
         return Err("two of its requests have the same id".to_owned());
     }
     Ok(all)
@@ -79,7 +84,7 @@ pub fn secrets(user: &str, urls: &[String], ca: &str) -> [Databag; 2] {
 /// `theirs` is the consumer's databag, which says in which version to answer.
 pub fn publish(
     theirs: &Databag,
-    granted: &[(Wish, [String; 2])],
+    granted: &[(AccessRequest, [String; 2])],
     urls: &[String],
     version: &Version,
 ) -> Changes {
@@ -96,13 +101,16 @@ pub fn publish(
     let Some((_, first)) = granted.first() else { return all };
     let told: Databag = if is_v1(theirs) {
         let (mut requests, mut data) = (Vec::new(), Map::new());
-        for (wish, secrets) in granted {
-            let mut request = json!(answer(secrets));
-            request["request-id"] = json!(wish.request_id);
-            request["resource"] = json!(wish.resource);
-            request["salt"] = json!(wish.salt.as_deref().unwrap_or_default());
-            requests.push(request);
-            data.insert(wish.request_id.clone().unwrap_or_default(), json!({ "resource": wish.resource }));
+        for (request, secrets) in granted {
+            let mut entry = json!(answer(secrets));
+            entry["request-id"] = json!(request.request_id);
+            entry["resource"] = json!(request.resource);
+            entry["salt"] = json!(request.salt.as_deref().unwrap_or_default());
+            requests.push(entry);
+            data.insert(
+                request.request_id.clone().unwrap_or_default(),
+                json!({ "resource": request.resource }),
+            );
         }
         let (requests, data) = (Value::from(requests).to_string(), Value::from(data).to_string());
         [("version", "v1".to_owned()), ("requests", requests), ("data", data)]

@@ -5,8 +5,8 @@ use etcd_charm_ports::juju::Databag;
 use serde_json::{Value, json};
 
 use super::access::AccessList;
-use super::authority::AuthorityRecord;
-use super::etcd_client::wishes;
+use super::authority::ServerCaRecord;
+use super::etcd_client::access_requests;
 use crate::world::PortTrustRecord;
 
 fn bag<const N: usize>(pairs: [(&str, &str); N]) -> Databag {
@@ -51,14 +51,16 @@ fn every_stored_key_and_variant_is_read_and_written_under_its_name() {
         ("certificate-etcd_0", "i"),
         ("consumer-db-7", r#"{"certificate":"c","key":"k"}"#),
     ]);
-    let written = AuthorityRecord::read(&application).write(&Databag::new());
+    let written = ServerCaRecord::read(&application).write(&Databag::new());
     assert_eq!(
         Databag::from_iter(written.into_iter().map(|(key, value)| (key, value.unwrap()))),
         application
     );
 
     let requests = r#"[{"request-id": "i", "salt": "s", "resource": "/p", "secret-mtls": "m"}]"#;
-    let [request] = &wishes(&bag([("version", "v1"), ("requests", requests)])).unwrap()[..] else { panic!() };
+    let [request] = &access_requests(&bag([("version", "v1"), ("requests", requests)])).unwrap()[..] else {
+        panic!()
+    };
     let read = (request.request_id.as_deref(), request.resource.as_str(), request.secret_mtls.as_deref());
     assert_eq!(read, (Some("i"), "/p", Some("m")));
 }

@@ -8,10 +8,10 @@ mod uses;
 
 use std::collections::BTreeMap;
 
-pub use bags::AuthorityBags;
+pub use bags::ServerCaBags;
 use etcd_charm_ports::juju::{Databag, RelationId};
 use etcd_charm_ports::tls;
-pub use reply::AuthorityFacts;
+pub use reply::ServerCaFacts;
 
 use super::{Credentials, World};
 use crate::options::CertificateAuthority;
@@ -21,7 +21,7 @@ use crate::relations::csr::{CsrReplies, Refusals};
 
 /// The certificate authority as this unit sees it.
 #[derive(Debug, Clone)]
-pub struct Authority {
+pub struct ServerCa {
     /// Who signs.
     pub kind: CertificateAuthority,
     /// The relation, if there is one: its id and the application behind it.
@@ -42,10 +42,10 @@ pub struct Authority {
     /// The client pairs that it has created in the older protocol for this unit's requests, by common name.
     pub clients: BTreeMap<String, Pair>,
     /// Its answer.
-    pub answer: AuthorityReply,
+    pub answer: ServerCaReply,
 }
 
-impl Authority {
+impl ServerCa {
     /// Whether this application signs its own certificates.
     pub fn is_internal(&self) -> bool {
         self.kind == CertificateAuthority::Internal
@@ -54,7 +54,7 @@ impl Authority {
     /// The shared pair, if the authority has created it for this unit's own request: other units get it from
     /// the leader.
     pub fn renewed_client(&self) -> Option<Pair> {
-        let AuthorityReply::Usable(_) = self.answer else { return None };
+        let ServerCaReply::Usable(_) = self.answer else { return None };
         self.created.client.clone().filter(|pair| self.clients.values().any(|own| own == pair))
     }
 
@@ -70,8 +70,8 @@ impl World {
     /// This unit's requests once `made` has replaced the one for its server.
     pub fn with_request(&self, made: tls::Request) -> OwnRequest {
         let before = self.host.tls.request.as_ref();
-        let renews_on = before.and_then(|own| match self.authority.signed.to(&own.request) {
-            Some(_) => self.authority.relation.as_ref().map(|(relation, _)| relation.tag()),
+        let renews_on = before.and_then(|own| match self.server_ca.signed.to(&own.request) {
+            Some(_) => self.server_ca.relation.as_ref().map(|(relation, _)| relation.tag()),
             None => own.renews_on.clone(),
         });
         OwnRequest {
@@ -89,7 +89,7 @@ impl World {
 
 /// The authority's answer, checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AuthorityReply {
+pub enum ServerCaReply {
     /// Nothing for this very unit yet.
     Nothing,
     /// Not complete yet; with what is missing.

@@ -35,8 +35,8 @@ impl InstalledCertificates {
 
     /// From PEM: the trusted CAs, and the leaf certificates with their chains, the server's first; `None` if
     /// something is not a certificate.
-    pub fn read(authorities: &str, leaves: &[&str]) -> Option<InstalledCertificates> {
-        let trusted = Bundle::parse(authorities).ok()?.sorted();
+    pub fn read(cas: &str, leaves: &[&str]) -> Option<InstalledCertificates> {
+        let trusted = Bundle::parse(cas).ok()?.sorted();
         let own = leaves.iter().map(|pem| Certificate::leaf(pem)).collect::<Option<Vec<_>>>()?;
         let issuers = Vec::from_iter(leaves.iter().map(|leaf| tls::issuers(leaf, &trusted)));
         let earliest = |time: fn(&Certificate) -> i64| {
@@ -79,6 +79,6 @@ impl InstalledCertificates {
 
 /// Whether there are CAs, and none of them is valid at this time.
 fn are_all_invalid(issuers: &Bundle, now_s: u64) -> bool {
-    let authorities = issuers.certificates();
-    !authorities.is_empty() && !authorities.iter().any(|one| one.is_valid(seconds(now_s)))
+    let cas = issuers.certificates();
+    !cas.is_empty() && !cas.iter().any(|one| one.is_valid(seconds(now_s)))
 }

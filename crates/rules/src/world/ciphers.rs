@@ -5,7 +5,7 @@ use etcd_charm_ports::etcd::check_cipher_suites;
 use etcd_charm_ports::etcd::cipher_suites::{DEFAULT, missing_for};
 use etcd_charm_ports::tls::Certificate;
 
-use super::{AuthorityReply, World};
+use super::{ServerCaReply, World};
 
 /// `cipher-suites` for this unit's configuration: the option, or else the list in use, or else the default,
 /// which fits every key.
@@ -27,8 +27,8 @@ pub fn wanted(w: &World, option: &[String]) -> Vec<String> {
 
 /// A suite that this list needs for the server's key, or for the one that the authority offers.
 pub fn missing(w: &World, list: &[String]) -> Option<&'static str> {
-    let offered = match &w.authority.answer {
-        AuthorityReply::Usable(new) => Some(new),
+    let offered = match &w.server_ca.answer {
+        ServerCaReply::Usable(new) => Some(new),
         _ => None,
     };
     let pairs = w.host.tls.credentials.iter().chain(offered).filter(|_| !list.is_empty());
@@ -58,8 +58,8 @@ mod tests {
         w.host.server.config = Some(ConfigFile::new(file.join("\n") + "\n"));
         let files = w.host.tls.credentials.clone().unwrap();
         let with = |pem: &str| Credentials { server_certificate: pem.to_owned(), ..files.clone() };
-        (w.host.tls.credentials, w.authority.answer) =
-            (Some(with(certificate)), AuthorityReply::Usable(with(offered)));
+        (w.host.tls.credentials, w.server_ca.answer) =
+            (Some(with(certificate)), ServerCaReply::Usable(with(offered)));
         w
     }
 

@@ -7,7 +7,7 @@ use super::renewal::PairState;
 
 /// Whether one of the charm's own CAs is not valid yet by this unit's clock.
 pub(crate) fn sees_future_ca(w: &World) -> bool {
-    let server_ca = w.peers.authority.certificate.as_ref().filter(|_| w.authority.is_internal());
+    let server_ca = w.peers.server_ca_record.certificate.as_ref().filter(|_| w.server_ca.is_internal());
     let member_ca = w.peers.access.authorities.as_ref().map(|own| &own.members.certificate);
     server_ca.into_iter().chain(member_ca).any(|pem| PairState::of(pem, w.now_s) == PairState::Early)
 }

@@ -6,7 +6,7 @@ use etcd_charm_ports::tls::{self, Certificate};
 use serde::{Deserialize, Serialize};
 
 use super::JujuFacts;
-use crate::relations::access::Authorities;
+use crate::relations::access::CaGeneration;
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, Trust};
 
@@ -56,7 +56,7 @@ pub struct PortTrustRecord {
 #[serde(rename_all = "kebab-case")]
 pub struct CaDraft {
     /// The two CAs, with their keys.
-    pub authorities: Authorities,
+    pub authorities: CaGeneration,
     /// The ports that trusted the server CA when the generation was created.
     #[serde(rename = "signers")]
     pub server_ca: Trust,
@@ -68,7 +68,7 @@ pub enum Identity {
     /// Copies of the server certificate and of the server CA's shared client pair.
     Copied,
     /// New pairs, which this unit signs with this member CA and this client CA.
-    Own(Authorities),
+    Own(CaGeneration),
 }
 
 /// The next state of the port trust files.

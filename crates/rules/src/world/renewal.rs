@@ -3,7 +3,7 @@
 
 use etcd_charm_ports::tls::{self, Certificate, DAY_S};
 
-use crate::relations::authority::{AuthorityRecord, Draft};
+use crate::relations::authority::{Draft, ServerCaRecord};
 
 /// How far a pair is through its lifetime. This does not say whether anybody trusts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +72,7 @@ pub fn successor_due_s(pem: &str, asked_s: u64, now_s: u64) -> Option<u64> {
     (life_s > 0).then(|| u64::try_from(begin_s.saturating_add(life_s / 3 * 2)).unwrap_or(0))
 }
 
-impl AuthorityRecord {
+impl ServerCaRecord {
     /// Whether a new authority has to be created: there is none, it is retired or due, or it is not valid yet,
     /// because a clock was wrong when it was created.
     pub fn wants_authority(&self, now_s: u64) -> bool {
@@ -82,12 +82,12 @@ impl AuthorityRecord {
 
     /// The record as it will be once Juju has stored the leader's draft, if that is to replace the current
     /// authority.
-    pub fn with(&self, draft: Option<&Draft>, now_s: u64) -> AuthorityRecord {
+    pub fn with(&self, draft: Option<&Draft>, now_s: u64) -> ServerCaRecord {
         match draft {
-            Some(draft) if self.is_replaced_by(draft, now_s) => AuthorityRecord {
+            Some(draft) if self.is_replaced_by(draft, now_s) => ServerCaRecord {
                 certificate: Some(draft.certificate.clone()),
                 client: Some(draft.client.clone()),
-                ..AuthorityRecord::default()
+                ..ServerCaRecord::default()
             },
             _ => self.clone(),
         }
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn a_draft_counts_until_the_record_has_an_authority() {
         let (one, other) = (draft(), draft());
-        let none = AuthorityRecord::default();
+        let none = ServerCaRecord::default();
         let with = none.with(Some(&one), NOW_S);
         assert_eq!(with.certificate.as_deref(), Some(one.certificate.as_str()));
         assert!(!with.is_replaced_by(&one, NOW_S) && !with.is_replaced_by(&other, NOW_S));

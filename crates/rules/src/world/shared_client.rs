@@ -8,7 +8,7 @@
 use etcd_charm_ports::tls;
 
 use super::renewal::{PairState, wants_successor};
-use crate::relations::authority::{AuthorityRecord, Client, ClientRequest, OwnRequest};
+use crate::relations::authority::{Client, ClientRequest, OwnRequest, ServerCaRecord};
 use crate::relations::certificates::Pair;
 use crate::relations::csr::{CsrReplies, Signed};
 
@@ -27,7 +27,7 @@ impl<'a> SharedClient<'a> {
     /// `record`: the application's databag; `own`: this unit's requests; `now_s`: Unix time in seconds.
     pub fn new(
         whose: &Client,
-        record: &'a AuthorityRecord,
+        record: &'a ServerCaRecord,
         own: Option<&'a OwnRequest>,
         answers: &'a CsrReplies,
         leads: bool,
@@ -193,8 +193,8 @@ mod tests {
 
     const LEADS: bool = true;
 
-    fn record(shared: Option<&Pair>) -> AuthorityRecord {
-        AuthorityRecord { client: shared.cloned(), ..AuthorityRecord::default() }
+    fn record(shared: Option<&Pair>) -> ServerCaRecord {
+        ServerCaRecord { client: shared.cloned(), ..ServerCaRecord::default() }
     }
 
     #[test]

@@ -12,7 +12,7 @@ use etcd_charm_ports::tls::Certificate;
 use super::{admission, handed, migration, requested_rotation, requests, trust, users};
 use crate::decide::delay::Delay;
 use crate::decide::rotation::who_does_not;
-use crate::relations::access::{AccessList, Authorities, Grant, Holder, successor};
+use crate::relations::access::{AccessList, CaGeneration, Grant, Holder, successor};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::port_trust::{Anchor, generation};
 use crate::world::renewal::PairState;
@@ -76,7 +76,7 @@ pub(super) fn wants_authorities(w: &World, access: &AccessList) -> bool {
 }
 
 /// Whether this generation is valid, and neither due nor retired.
-fn may_stay(w: &World, generation: &Authorities) -> bool {
+fn may_stay(w: &World, generation: &CaGeneration) -> bool {
     PairState::of(&generation.members.certificate, w.now_s) == PairState::Good
         && !w.peers.access.retired.includes(&generation.anchor())
 }
@@ -93,7 +93,7 @@ pub(super) fn takes_draft(w: &World) -> bool {
 /// know that name.
 fn shared_name(w: &World) -> String {
     let signed = w.host.shared_pair().and_then(|pair| Certificate::leaf(&pair.certificate));
-    let name = signed.and_then(|leaf| leaf.common_name).or_else(|| w.authority.created.client_name());
+    let name = signed.and_then(|leaf| leaf.common_name).or_else(|| w.server_ca.created.client_name());
     name.unwrap_or_else(|| SHARED_NAME.to_owned())
 }
 
@@ -131,7 +131,7 @@ pub(super) fn awaits_departure(w: &World, access: &AccessList) -> bool {
 fn update_relations(w: &World, access: &mut AccessList) {
     for (tag, grant) in &mut access.grants {
         let signed =
-            w.peers.authority.consumers.get(tag).and_then(|pair| Certificate::leaf(&pair.certificate));
+            w.peers.server_ca_record.consumers.get(tag).and_then(|pair| Certificate::leaf(&pair.certificate));
         grant.serials.extend(signed.map(|leaf| leaf.serial));
     }
     let (inherited, mut present) = (w.inherited_relations(), BTreeSet::new());

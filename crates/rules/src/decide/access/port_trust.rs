@@ -12,7 +12,7 @@ use etcd_charm_ports::tls::{self, Certificate};
 
 use super::{grants, handed, migration, requests, revocation, trust};
 use crate::decide::{Next, rotation};
-use crate::relations::access::{AccessList, Authorities, Holder, metrics_serial, successor};
+use crate::relations::access::{AccessList, CaGeneration, Holder, metrics_serial, successor};
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
 use crate::step::Step;
 use crate::world::{Credentials, Data, Identity, PortTrustChange, PortTrustRecord, World};
@@ -37,7 +37,7 @@ pub(crate) fn update_revocation_list(w: &World) -> Option<Next> {
 /// - Port trust is in use, and its generation is due, retired or lost. This needs a valid server certificate, which
 ///   shows that this unit's clock is right.
 pub(crate) fn make_authorities(w: &World) -> Option<Next> {
-    w.authority.request.as_ref().filter(|_| w.writes_for_application())?;
+    w.server_ca.request.as_ref().filter(|_| w.writes_for_application())?;
     let access = grants::current(w);
     if !grants::wants_authorities(w, &access) {
         return None;
@@ -128,7 +128,7 @@ fn is_fresh(w: &World) -> bool {
 /// - Its member certificate is of another generation, and either is not valid now or the switch is safe.
 fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<Identity> {
     let (port_trust, goal) = (&w.host.tls.port_trust, trust::current_generation(w, access));
-    let may_switch = |goal: &&Authorities| {
+    let may_switch = |goal: &&CaGeneration| {
         trust::is_everywhere(w, &goal.anchor()) && !handed::proxy_delays_switch(w, access, &goal.anchor())
     };
     let Some(own) = own_member_certificate(w) else {
@@ -136,7 +136,7 @@ fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<
             port_trust.member.is_none() && !port_trust.record.trust.contains(&Anchor::ServerCaForMembers);
         let is_free = is_fresh(w) || port_trust.member.is_none();
         let starts =
-            |_: &&Authorities| is_free && (access.is_in_use || (is_lost && port_trust.files_are_used()));
+            |_: &&CaGeneration| is_free && (access.is_in_use || (is_lost && port_trust.files_are_used()));
         let own = goal.filter(starts).or(goal.filter(|goal| !is_free && may_switch(goal)));
         let is_copy =
             port_trust.member.as_ref() == Some(server) && port_trust.client.as_ref() == w.host.shared_pair();
@@ -148,7 +148,7 @@ fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<
     let client = port_trust.client.as_ref().and_then(|pair| Certificate::leaf(&pair.certificate));
     let is_whole = client.is_some_and(|client| generation(&client) == generation(own));
     let has_names = own.names() == server.names();
-    let is_due = |goal: &&Authorities| match goal.anchor().has_issued(own) {
+    let is_due = |goal: &&CaGeneration| match goal.anchor().has_issued(own) {
         true => !is_whole || !has_names,
         false => !is_whole || !own.is_valid(tls::seconds(w.now_s)) || may_switch(goal),
     };
@@ -165,7 +165,7 @@ fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<
 /// - each generation that has issued a person's valid certificate, unless it is retired.
 fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     let mut all = handed::still_in_use(w, access).0;
-    all.extend(trust::current_generation(w, access).map(Authorities::anchor));
+    all.extend(trust::current_generation(w, access).map(CaGeneration::anchor));
     let is_of_server_ca = identity
         .map_or(own_member_certificate(w).is_none() && w.host.tls.port_trust.member.is_some(), |it| {
             *it == Identity::Copied
@@ -215,7 +215,7 @@ fn wanted_trust(w: &World, access: &AccessList, identity: Option<&Identity>) -> 
 /// Whether the access list has a valid generation, and every member has published that it needs it. Until then a member
 /// may still switch to the previous generation, or may have done so in a hook that published nothing.
 fn is_generation_acknowledged(w: &World, access: &AccessList) -> bool {
-    let Some(goal) = trust::current_generation(w, access).map(Authorities::anchor) else { return false };
+    let Some(goal) = trust::current_generation(w, access).map(CaGeneration::anchor) else { return false };
     rotation::who_does_not(w, |peer| peer.port_trust.needed.contains(&goal)).is_none()
 }
 

@@ -68,7 +68,7 @@ pub fn plan(w: &World) -> Result<Plan, String> {
         );
     }
     access.retired = everything_in_use(w);
-    let is_internal = w.authority.is_internal();
+    let is_internal = w.server_ca.is_internal();
     let mut plan = Plan {
         new_certificates: BTreeSet::new(),
         new_server_ca: BTreeSet::new(),
@@ -93,7 +93,7 @@ pub fn plan(w: &World) -> Result<Plan, String> {
 }
 
 fn remaining_access(w: &World) -> Option<RemainingAccess> {
-    if w.authority.is_internal() {
+    if w.server_ca.is_internal() {
         return None;
     }
     let access = &w.peers.access;
@@ -103,7 +103,7 @@ fn remaining_access(w: &World) -> Option<RemainingAccess> {
     let of_peers = w.peers.existing().filter_map(|(_, peer)| peer.record.version.clone());
     let has_old_etcd =
         of_peers.chain(w.installed_version()).any(|version| !version.has_gateway_certificate());
-    (has_old_etcd && w.authority.relation.is_none()).then_some(RemainingAccess::ServerKeys)
+    (has_old_etcd && w.server_ca.relation.is_none()).then_some(RemainingAccess::ServerKeys)
 }
 
 /// Why a rotation must not start now, although it can be planned: it would wait for a member that is down, and hand the
@@ -133,12 +133,12 @@ fn everything_in_use(w: &World) -> Retired {
     anchors.extend(w.peers.access.authorities.as_ref().map(|current| current.anchor()));
     anchors.extend(record.draft.as_ref().map(|draft| draft.authorities.anchor()));
     anchors.extend(w.peers.all().flat_map(|peer| &peer.port_trust.trusted | &peer.port_trust.needed));
-    let own_request = w.host.tls.request.as_ref().filter(|_| w.authority.is_internal());
+    let own_request = w.host.tls.request.as_ref().filter(|_| w.server_ca.is_internal());
     let requests = w.peers.all().filter_map(|peer| peer.request.as_deref());
     let requests = requests.chain(own_request.map(|own| own.request.as_str()));
     Retired {
         generations: anchors.iter().filter_map(Anchor::generation).map(str::to_owned).collect(),
-        internal_ca: w.peers.authority.certificate.clone(),
+        internal_ca: w.peers.server_ca_record.certificate.clone(),
         server_keys: requests.filter_map(key_digest).collect(),
     }
 }
@@ -170,7 +170,7 @@ fn unit_with_old_server_key(w: &World) -> Option<&UnitName> {
 /// The wait for the provider, until every unit uses a different server key.
 pub(crate) fn awaited_provider(w: &World) -> Option<CaWait> {
     let (_, provider) =
-        w.authority.relation.as_ref().filter(|_| w.is_rotating() && !w.authority.is_internal())?;
+        w.server_ca.relation.as_ref().filter(|_| w.is_rotating() && !w.server_ca.is_internal())?;
     unit_with_old_server_key(w)?;
     Some(CaWait::ServerKey { provider: provider.clone(), application: w.unit.application().to_owned() })
 }
@@ -178,7 +178,7 @@ pub(crate) fn awaited_provider(w: &World) -> Option<CaWait> {
 /// Removes a completed request from the leader's access list, together with the named clients that it has locked out.
 pub(super) fn finish(w: &World, access: &mut AccessList) {
     // A single unit can rotate within one hook, but would return to the old CAs if Juju did not store the new ones.
-    let is_stored = !w.peers.authority.is_retired && w.peers.access.authorities == access.authorities;
+    let is_stored = !w.peers.server_ca_record.is_retired && w.peers.access.authorities == access.authorities;
     if access.retired.is_empty() || !is_stored || awaited(w, access).is_some() {
         return;
     }

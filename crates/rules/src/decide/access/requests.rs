@@ -14,7 +14,7 @@ use crate::options::{ALL, OWN_KEYS, overlap};
 use crate::reason::AccessTrouble;
 use crate::relations::access::{AccessList, Grant, Holder, earlier, successor};
 use crate::relations::authority::SHARED_NAME;
-use crate::relations::etcd_client::{self, Wish};
+use crate::relations::etcd_client::{self, AccessRequest};
 use crate::relations::port_trust::Anchor;
 use crate::relations::{Endpoint, PLAIN, is_plain};
 use crate::world::{Related, World};
@@ -45,8 +45,8 @@ enum Verdict {
 }
 
 /// The key of this request's grant in the access list.
-fn key(one: &Related, wish: &Wish) -> String {
-    format!("{}/{}", one.relation.tag(), wish.request_id.as_deref().unwrap_or_default())
+fn key(one: &Related, request: &AccessRequest) -> String {
+    format!("{}/{}", one.relation.tag(), request.request_id.as_deref().unwrap_or_default())
 }
 
 /// The relations on `etcd-client`.
@@ -54,8 +54,8 @@ pub(super) fn relations(w: &World) -> impl Iterator<Item = &Related> {
     w.related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient)
 }
 
-fn wishes(one: &Related) -> Result<Vec<Wish>, String> {
-    etcd_client::wishes(one.said_by_application.known().ok_or("its databag cannot be read")?)
+fn access_requests(one: &Related) -> Result<Vec<AccessRequest>, String> {
+    etcd_client::access_requests(one.said_by_application.known().ok_or("its databag cannot be read")?)
 }
 
 /// Why a client may not choose this name: it is, or may one day be, somebody else's user. `key` is that of the client's
@@ -129,12 +129,12 @@ fn why_prefix_is_refused(
 ///
 /// The request stays undecided while the options, its secret or etcd's users are unknown, while users and roles are
 /// off, while a member may trust the previous holder of its name, and while its change has to wait. Any other failed check refuses it.
-fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> Verdict {
+fn verdict(w: &World, access_list: &AccessList, one: &Related, request: &AccessRequest) -> Verdict {
     let Ok(options) = &w.options else { return Verdict::Unknown(None) };
     if !options.access.by_role {
         return Verdict::Refused("the etcd-client endpoint requires client_access=by_role".to_owned());
     }
-    let Some(secret) = wish.secret_mtls.as_ref().and_then(|id| w.secrets.get(id)) else {
+    let Some(secret) = request.secret_mtls.as_ref().and_then(|id| w.secrets.get(id)) else {
         return Verdict::Refused(
             "it has not sent a certificate in a Juju secret that belongs to this model".to_owned(),
         );
@@ -150,12 +150,12 @@ fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> V
     if let Some(what) = tls::why_not_single(&leaf) {
         return Verdict::Refused(format!("its certificate must {what}"));
     }
-    let (key, name) = (key(one, wish), leaf.common_name.clone().unwrap_or_default());
-    if !is_plain(&name) || !is_plain(&wish.resource) {
+    let (key, name) = (key(one, request), leaf.common_name.clone().unwrap_or_default());
+    if !is_plain(&name) || !is_plain(&request.resource) {
         return Verdict::Refused(format!("its common name and its prefix must {PLAIN}"));
     }
     let before = access_list.grants.get(&key);
-    let is_same = before.is_some_and(|it| it.name == name && it.prefix.as_ref() == Some(&wish.resource));
+    let is_same = before.is_some_and(|it| it.name == name && it.prefix.as_ref() == Some(&request.resource));
     if before.is_none() && is_full(access_list) {
         return Verdict::Refused(format!("the limit of {GRANTS_MAX} granted certificates is reached"));
     }
@@ -163,7 +163,7 @@ fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> V
     let why = why_name_is_taken(w, access_list, &key, &name);
     // A prefix that an entry of `client_prefixes` has allowed is judged anew once that entry is gone.
     let stays = is_same && before.is_some_and(|it| !it.is_allowed);
-    if let Some(why) = why.or_else(|| why_prefix_is_refused(w, access_list, one, &wish.resource, stays)) {
+    if let Some(why) = why.or_else(|| why_prefix_is_refused(w, access_list, one, &request.resource, stays)) {
         return Verdict::Refused(why);
     }
     if let Some(refusal) = admission::why_not_relation(w, access_list, one) {
@@ -217,11 +217,12 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
     let mut unknown: Vec<String> = w.unread.iter().map(|one| format!("{}/", one.relation.tag())).collect();
     let (mut kept, mut refused) = (BTreeSet::new(), BTreeSet::new());
     for one in relations(w) {
-        let wishes = wishes(one).inspect_err(|_| unknown.push(format!("{}/", one.relation.tag())));
-        for wish in wishes.unwrap_or_default() {
-            let key = key(one, &wish);
-            match verdict(w, access_list, one, &wish) {
-                Verdict::Granted(leaf) => grant(w, access_list, &key, one, &wish, &leaf),
+        let access_requests =
+            access_requests(one).inspect_err(|_| unknown.push(format!("{}/", one.relation.tag())));
+        for request in access_requests.unwrap_or_default() {
+            let key = key(one, &request);
+            match verdict(w, access_list, one, &request) {
+                Verdict::Granted(leaf) => grant(w, access_list, &key, one, &request, &leaf),
                 Verdict::Refused(_) => refused.extend([key.clone()]),
                 Verdict::NotAdmitted(_) | Verdict::Unknown(_) => {}
             }
@@ -259,12 +260,19 @@ fn count_changes(w: &World, access_list: &mut AccessList) {
 /// Creates or updates the grant for a request. A request keeps its secrets when its name changes. If only the
 /// certificate changes, the previous one stays trusted for a while, since the consumer's units do not all load the new
 /// one at once. That needs room for one more grant within [`GRANTS_MAX`].
-fn grant(w: &World, access_list: &mut AccessList, key: &str, one: &Related, wish: &Wish, leaf: &Certificate) {
+fn grant(
+    w: &World,
+    access_list: &mut AccessList,
+    key: &str,
+    one: &Related,
+    request: &AccessRequest,
+    leaf: &Certificate,
+) {
     let name = leaf.common_name.as_deref().unwrap_or_default();
     let answer = access_list.grants.get(key).and_then(|grant| grant.answer.clone());
     match access_list.grants.get(key) {
         Some(before) if before.name != name => access_list.end(key),
-        Some(before) if before.prefix.as_ref() != Some(&wish.resource) => access_list.end(&earlier(key)),
+        Some(before) if before.prefix.as_ref() != Some(&request.resource) => access_list.end(&earlier(key)),
         Some(before) if before.certificate != Some(leaf.to_pem()) && !is_full(access_list) => {
             access_list.keep_earlier(key, Holder::EtcdClient)
         }
@@ -272,27 +280,31 @@ fn grant(w: &World, access_list: &mut AccessList, key: &str, one: &Related, wish
     }
     let new = || Grant { answer, ..Grant::new(Holder::EtcdClient, name, &one.application) };
     let grant = access_list.grants.entry(key.to_owned()).or_insert_with(new);
-    grant.prefix = Some(wish.resource.clone());
+    grant.prefix = Some(request.resource.clone());
     grant.renew(leaf.to_pem(), None);
     grant.is_allowed = w.options.as_ref().is_ok_and(|it| it.access.prefixes.contains_key(&one.application));
 }
 
 /// The requests of this relation that have an answer or can be given one, each with the key of its grant; `None` if the
 /// requests cannot be read. A first answer waits until etcd confines the user and every member trusts its certificate.
-pub fn answerable(w: &World, access_list: &AccessList, one: &Related) -> Option<Vec<(Wish, String)>> {
+pub fn answerable(
+    w: &World,
+    access_list: &AccessList,
+    one: &Related,
+) -> Option<Vec<(AccessRequest, String)>> {
     let gets_in = |grant: &Grant| {
         let is_trusted = |pem: &String| trust::is_everywhere(w, &Anchor::Single(pem.clone()));
         grant.answer.is_some()
             || (grant.confined.is_some() && grant.certificate.as_ref().is_some_and(is_trusted))
     };
-    let all = wishes(one).ok()?.into_iter().map(|wish| (key(one, &wish), wish));
+    let all = access_requests(one).ok()?.into_iter().map(|request| (key(one, &request), request));
     let answerable = all.filter(|(key, _)| access_list.grants.get(key).is_some_and(gets_in));
-    Some(answerable.map(|(key, wish)| (wish, key)).collect())
+    Some(answerable.map(|(key, request)| (request, key)).collect())
 }
 
 /// Why a request of this relation is not granted, if that is only because of etcd's version.
 pub(super) fn why_not_admitted(w: &World, access_list: &AccessList, one: &Related) -> Option<Refusal> {
-    wishes(one).ok()?.iter().find_map(|wish| match verdict(w, access_list, one, wish) {
+    access_requests(one).ok()?.iter().find_map(|request| match verdict(w, access_list, one, request) {
         Verdict::NotAdmitted(refusal) => Some(refusal),
         _ => None,
     })
@@ -301,12 +313,12 @@ pub(super) fn why_not_admitted(w: &World, access_list: &AccessList, one: &Relate
 /// On the leader: the first application whose requests are unreadable, refused or held up for a stated reason.
 pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<AccessTrouble> {
     relations(w).filter(|_| w.leads()).find_map(|one| {
-        let why = |wish: Wish| match verdict(w, access_list, one, &wish) {
+        let why = |request: AccessRequest| match verdict(w, access_list, one, &request) {
             Verdict::Granted(_) | Verdict::NotAdmitted(_) => None,
             Verdict::Refused(why) => Some(why),
             Verdict::Unknown(why) => why,
         };
-        let why = wishes(one).map_or_else(Some, |all| all.into_iter().find_map(why))?;
+        let why = access_requests(one).map_or_else(Some, |all| all.into_iter().find_map(why))?;
         Some(AccessTrouble::NotServed {
             application: one.application.clone(),
             why: etcd_charm_ports::juju::one_line(&why, 160),

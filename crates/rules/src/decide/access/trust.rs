@@ -4,14 +4,14 @@ use etcd_charm_ports::paths::port_trust::MEMBER;
 use etcd_charm_ports::tls::Certificate;
 
 use crate::decide::rotation::{who_does_not, who_does_not_trust};
-use crate::relations::access::{AccessList, Authorities};
+use crate::relations::access::{AccessList, CaGeneration};
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust};
 use crate::world::renewal::PairState;
 use crate::world::{Peer, World};
 
 /// The generation that everybody is to use: that of the access list. `None` if it is not valid by this unit's clock,
 /// since using it would lock this unit out.
-pub(crate) fn current_generation<'a>(w: &World, access: &'a AccessList) -> Option<&'a Authorities> {
+pub(crate) fn current_generation<'a>(w: &World, access: &'a AccessList) -> Option<&'a CaGeneration> {
     access.authorities.as_ref().filter(|own| PairState::of(&own.members.certificate, w.now_s).is_valid())
 }
 

@@ -6,7 +6,7 @@
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::tls::{self, Bundle, PemError};
 
-use super::client_time::{Load, Round};
+use super::client_time::{ClientsMustLoad, Round};
 use super::{deadlines, notice};
 use crate::decide::Next;
 use crate::decide::ca_waits::waiting;
@@ -15,7 +15,7 @@ use crate::reason::{CaProgress, CaStep, CaWait, Reason, StepReason};
 use crate::relations::ca_trust::{ClientsTold, UnitTrust};
 use crate::relations::port_trust::Anchor;
 use crate::step::{Step, StepKind};
-use crate::world::{AuthorityReply, Credentials, Data, InstalledCertificates, Peer, World};
+use crate::world::{Credentials, Data, InstalledCertificates, Peer, ServerCaReply, World};
 
 /// How long a unit with an expired client certificate waits for each earlier one, in seconds: two regular checks.
 const TURN_S: u64 = 600;
@@ -23,7 +23,7 @@ const TURN_S: u64 = 600;
 /// The available certificates, and the CAs that came with them.
 struct Offer<'a> {
     new: &'a Credentials,
-    authorities: Bundle,
+    cas: Bundle,
 }
 
 /// Takes this unit's next step in a change of the server CA.
@@ -76,12 +76,12 @@ pub(crate) fn needed(w: &World) -> Bundle {
 
 fn own_needs(w: &World) -> Bundle {
     let used = w.host.tls.certificates.as_ref().map(|own| own.issuers.clone()).unwrap_or_default();
-    used.union(&offered(w).map(|offer| offer.authorities).unwrap_or_default()).sorted()
+    used.union(&offered(w).map(|offer| offer.cas).unwrap_or_default()).sorted()
 }
 
 fn offered(w: &World) -> Option<Offer<'_>> {
-    let AuthorityReply::Usable(new) = &w.authority.answer else { return None };
-    Some(Offer { new, authorities: Bundle::parse(&new.ca).ok()? })
+    let ServerCaReply::Usable(new) = &w.server_ca.answer else { return None };
+    Some(Offer { new, cas: Bundle::parse(&new.ca).ok()? })
 }
 
 /// The units that change before this one.
@@ -96,10 +96,10 @@ fn next_rotation_step(w: &World) -> Option<Next> {
     let needed = needed(w);
     let all = certificates.trusted.union(&needed).sorted();
     let differs = offer.as_ref().filter(|offer| !same_leaves(old, offer.new));
-    if let Some(offer @ Offer { new, authorities }) = differs {
-        let may_follow = (is_renewed(certificates, new, authorities) && !is_client_ca_unloaded(w, offer))
-            || is_half_written(old);
-        if certificates.trusted.contains_all(authorities) && may_follow {
+    if let Some(offer @ Offer { new, cas }) = differs {
+        let may_follow =
+            (is_renewed(certificates, new, cas) && !is_client_ca_unloaded(w, offer)) || is_half_written(old);
+        if certificates.trusted.contains_all(cas) && may_follow {
             return write(new, &certificates.trusted);
         }
         // This server has never run.
@@ -119,8 +119,8 @@ fn next_rotation_step(w: &World) -> Option<Next> {
     if !certificates.trusted.contains_all(&needed) {
         return trust(w, &all);
     }
-    if let Some(Offer { new, authorities }) = differs.filter(|offer| offer.new.server() != old.server())
-        && deadlines::server_switches_now(w, &Round { load: Load::Authority, authorities, certificates })
+    if let Some(Offer { new, cas }) = differs.filter(|offer| offer.new.server() != old.server())
+        && deadlines::server_switches_now(w, &Round { load: ClientsMustLoad::Ca, cas, certificates })
     {
         return write(&old.with_server(new.server()), &certificates.trusted);
     }
@@ -136,9 +136,9 @@ fn next_rotation_step(w: &World) -> Option<Next> {
     match (differs, &offer) {
         (Some(offer), _) => switch_certificates(w, certificates, offer),
         (None, Some(offer)) => {
-            let authorities = &remaining(w, offer);
-            let round = Round { load: Load::Certificate, authorities, certificates };
-            if certificates.trusted == *authorities { None } else { drop_the_rest(w, &round, &needed) }
+            let cas = &remaining(w, offer);
+            let round = Round { load: ClientsMustLoad::Certificate, cas, certificates };
+            if certificates.trusted == *cas { None } else { drop_the_rest(w, &round, &needed) }
         }
         (None, None) => None,
     }
@@ -147,9 +147,9 @@ fn next_rotation_step(w: &World) -> Option<Next> {
 /// The CAs that rule 3 leaves. While the authority's answers have several, or people get their notice, other units may
 /// need another CA for weeks, and this one does not wait for them.
 fn remaining(w: &World, offer: &Offer<'_>) -> Bundle {
-    let has_others = !offer.authorities.contains_all(&w.authority.signed.cas());
-    let is_gradual = !w.authority.is_internal() && (has_others || notice::is_owed(w));
-    if is_gradual { needed(w) } else { offer.authorities.clone().sorted() }
+    let has_others = !offer.cas.contains_all(&w.server_ca.signed.cas());
+    let is_gradual = !w.server_ca.is_internal() && (has_others || notice::is_owed(w));
+    if is_gradual { needed(w) } else { offer.cas.clone().sorted() }
 }
 
 /// The CAs that this unit will trust once any change is over; `None` without a usable answer.
@@ -195,14 +195,13 @@ pub(super) fn has_same_ca(one: &str, other: &str, trusted: &Bundle) -> bool {
 /// Nobody accepts its certificates any more, so there is nothing to protect. But if only the client
 /// certificate has expired, which all units share, the members still accept each other: they keep their
 /// server certificates for now, and stop one after the other.
-fn replace_useless(w: &World, Offer { new, authorities }: &Offer<'_>, all: &Bundle) -> Option<Next> {
+fn replace_useless(w: &World, Offer { new, cas }: &Offer<'_>, all: &Bundle) -> Option<Next> {
     let old = w.host.tls.credentials.as_ref()?;
     let serves =
         tls::why_not_usable(&old.server_certificate, &old.server_key, &old.ca, &[], w.now_s).is_none();
     let turn_s = TURN_S * earlier(w).count() as u64;
     let has_patience = w.now_s < w.host.tls.certificates.as_ref()?.not_after_s + turn_s;
-    if let Some((unit, _)) = earlier(w).find(|(_, peer)| serves && has_patience && !trusts(peer, authorities))
-    {
+    if let Some((unit, _)) = earlier(w).find(|(_, peer)| serves && has_patience && !trusts(peer, cas)) {
         return awaits_trust(w, unit.to_string());
     }
     let new = new.with_server(if serves { old.server() } else { new.server() });
@@ -210,9 +209,9 @@ fn replace_useless(w: &World, Offer { new, authorities }: &Offer<'_>, all: &Bund
 }
 
 /// Whether it is certain that no unit trusts or needs any of these CAs any more.
-pub(crate) fn is_dropped(w: &World, authorities: &Bundle) -> bool {
+pub(crate) fn is_dropped(w: &World, cas: &Bundle) -> bool {
     let Some(certificates) = &w.host.tls.certificates else { return false };
-    let is_free = |all: &Bundle| !authorities.certificates().iter().any(|one| all.contains(one));
+    let is_free = |all: &Bundle| !cas.certificates().iter().any(|one| all.contains(one));
     let own = w.host.server.restart_due.is_none() && is_free(&certificates.trusted) && is_free(&needed(w));
     own && who_does_not(w, |peer| peer.trust.trusted.as_ref().is_some_and(is_free)).is_none()
 }
@@ -221,42 +220,41 @@ pub(crate) fn is_dropped(w: &World, authorities: &Bundle) -> bool {
 fn switch_certificates(
     w: &World,
     certificates: &InstalledCertificates,
-    Offer { new, authorities }: &Offer<'_>,
+    Offer { new, cas }: &Offer<'_>,
 ) -> Option<Next> {
     let old = w.host.tls.credentials.as_ref()?;
     let new = new.with_server(if notice::ends_s(w).is_some() { old.server() } else { new.server() });
     if same_leaves(old, &new) {
         return None;
     }
-    if let Some(name) = deadlines::who_is_awaited(w, authorities) {
+    if let Some(name) = deadlines::who_is_awaited(w, cas) {
         return awaits_trust(w, name);
     }
-    let round = Round { load: Load::Authority, authorities, certificates };
-    round.holds(w).or_else(|| write(&new, &certificates.trusted))
+    let round = Round { load: ClientsMustLoad::Ca, cas, certificates };
+    round.wait_for_clients(w).or_else(|| write(&new, &certificates.trusted))
 }
 
 /// Rule 3.
 fn drop_the_rest(w: &World, round: &Round<'_>, needed: &Bundle) -> Option<Next> {
-    if let Some(name) = who_needs_more(w, round.authorities) {
+    if let Some(name) = who_needs_more(w, round.cas) {
         return Some(Next::done(waiting(w, CaStep::Switch, CaWait::Use { name })));
     }
-    round.holds(w).or_else(|| trust(w, needed))
+    round.wait_for_clients(w).or_else(|| trust(w, needed))
 }
 
 /// The round that comes next on this unit, if the authority changes, and whether all other units are ready for
 /// it. A unit tells its clients in the same hook as its peers.
 fn round<'a>(w: &'a World, offer: &'a Offer<'_>, remaining: &'a Bundle) -> Option<(Round<'a>, bool)> {
     let (old, certificates) = (w.host.tls.credentials.as_ref()?, w.host.tls.certificates.as_ref()?);
-    let Offer { new, authorities } = offer;
-    if !certificates.trusted.contains_all(authorities) {
+    let Offer { new, cas } = offer;
+    if !certificates.trusted.contains_all(cas) {
         return None;
     }
     if !same_leaves(old, new) {
-        let is_ripe =
-            deadlines::who_is_awaited(w, authorities).is_none() || deadlines::is_servers_last_chance(w);
-        return Some((Round { load: Load::Authority, authorities, certificates }, is_ripe));
+        let is_ripe = deadlines::who_is_awaited(w, cas).is_none() || deadlines::is_servers_last_chance(w);
+        return Some((Round { load: ClientsMustLoad::Ca, cas, certificates }, is_ripe));
     }
-    let round = Round { load: Load::Certificate, authorities: remaining, certificates };
+    let round = Round { load: ClientsMustLoad::Certificate, cas: remaining, certificates };
     (!remaining.contains_all(&certificates.trusted)).then(|| (round, who_needs_more(w, remaining).is_none()))
 }
 
@@ -280,7 +278,7 @@ pub(crate) fn continues_s(w: &World) -> Option<u64> {
 
 /// The certificates that are signed and usable, but not in use yet.
 pub(crate) fn pending(w: &World) -> Option<&Credentials> {
-    let AuthorityReply::Usable(new) = &w.authority.answer else { return None };
+    let ServerCaReply::Usable(new) = &w.server_ca.answer else { return None };
     (!same_leaves(w.host.tls.credentials.as_ref()?, new)).then_some(new)
 }
 
@@ -290,18 +288,18 @@ fn same_leaves(old: &Credentials, new: &Credentials) -> bool {
 
 /// Whether the CA that signed the current certificates signed the new ones too: an authority may hand out its
 /// old and its new CA together. Nobody accepts current ones without a known CA, so any others replace them.
-fn is_renewed(certificates: &InstalledCertificates, new: &Credentials, authorities: &Bundle) -> bool {
-    let issuers = new.leaves().into_iter().map(|leaf| tls::issuers(leaf, authorities));
+fn is_renewed(certificates: &InstalledCertificates, new: &Credentials, cas: &Bundle) -> bool {
+    let issuers = new.leaves().into_iter().map(|leaf| tls::issuers(leaf, cas));
     let next = issuers.fold(Bundle::default(), |all, more| all.union(&more));
     let current = &certificates.issuers;
-    authorities.contains_all(current) && (*current == Bundle::default() || current.contains_all(&next))
+    cas.contains_all(current) && (*current == Bundle::default() || current.contains_all(&next))
 }
 
 /// Whether a member has said that it does not trust the CA of the offered client pair. A server may have taken that CA at
 /// its last chance, before any client port has loaded it.
-fn is_client_ca_unloaded(w: &World, Offer { new, authorities }: &Offer<'_>) -> bool {
+fn is_client_ca_unloaded(w: &World, Offer { new, cas }: &Offer<'_>) -> bool {
     let Some(pair) = &new.shared else { return false };
-    let issuers = tls::issuers(&pair.certificate, authorities);
+    let issuers = tls::issuers(&pair.certificate, cas);
     let is_in_use = w.host.tls.certificates.as_ref().is_some_and(|own| own.issuers.contains_all(&issuers));
     let members = w.peers.existing().filter(|(_, peer)| peer.record.was_member());
     let mut published = members.filter_map(|(_, peer)| peer.trust.trusted.as_ref());
@@ -317,18 +315,18 @@ fn is_half_written(files: &Credentials) -> bool {
         || files.shared.as_ref().is_some_and(|pair| is_split(&pair.certificate, &pair.key))
 }
 
-fn write(new: &Credentials, authorities: &Bundle) -> Option<Next> {
-    Some(Next::Do(Step::WriteCredentials(Credentials { ca: authorities.to_pem(), ..new.clone() })))
+fn write(new: &Credentials, cas: &Bundle) -> Option<Next> {
+    Some(Next::Do(Step::WriteCredentials(Credentials { ca: cas.to_pem(), ..new.clone() })))
 }
 
-fn trust(w: &World, authorities: &Bundle) -> Option<Next> {
+fn trust(w: &World, cas: &Bundle) -> Option<Next> {
     // Once both ports have left the server CA, only clients read this file.
     let is_read = Anchor::SERVER_CA.iter().any(|it| w.host.tls.port_trust.admits(it));
     // A client that has missed the change lives on its open connections. Ending them shows that now, while the
     // operator watches, and not at some unrelated restart months later.
-    let ends_change = !authorities.contains_all(&w.host.tls.certificates.as_ref()?.trusted);
+    let ends_change = !cas.contains_all(&w.host.tls.certificates.as_ref()?.trusted);
     let restart = !w.host.server.service.is_stopped() && (is_read || ends_change);
-    Some(Next::Do(Step::WriteTrusted { authorities: authorities.to_pem(), restart }))
+    Some(Next::Do(Step::WriteTrusted { cas: cas.to_pem(), restart }))
 }
 
 #[cfg(test)]

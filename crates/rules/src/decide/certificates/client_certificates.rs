@@ -16,11 +16,11 @@ use super::{ca_rotation, related_authority};
 use crate::decide::reports::monitoring;
 use crate::reason::Warning;
 use crate::relations::PairIn;
-use crate::relations::authority::{AuthorityRecord, Client};
+use crate::relations::authority::{Client, ServerCaRecord};
 use crate::relations::certificates::{Pair, clients_asked_for};
 use crate::relations::csr::CsrReplies;
 use crate::world::renewal::PairState;
-use crate::world::{AuthorityReply, Credentials, Related, World};
+use crate::world::{Credentials, Related, ServerCaReply, World};
 
 /// The pair for this consumer: its own, if that comes from the same authority as this unit's certificates,
 /// since every member trusts that one. While the authority changes, the consumer keeps the pair it has as
@@ -34,7 +34,7 @@ pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
     if w.inherited_relations().contains(&one.relation.tag()) {
         return Some(for_all);
     }
-    let record = &w.peers.authority;
+    let record = &w.peers.server_ca_record;
     let before = published(w, one);
     let name = Some(one.common_name());
     let is_own = |pair: &&Pair| Certificate::leaf(&pair.certificate).is_some_and(|it| it.common_name == name);
@@ -43,7 +43,7 @@ pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
         return Some(pair.clone());
     }
     // Its own pair comes soon: the leader signs without waiting for anyone.
-    if w.authority.is_internal() && record.is_issuer_of(&for_all.certificate) {
+    if w.server_ca.is_internal() && record.is_issuer_of(&for_all.certificate) {
         return before;
     }
     Some(for_all)
@@ -65,11 +65,11 @@ fn serves(w: &World, pair: &Pair) -> bool {
     let (Some(shared), Some(certificates)) = (w.host.shared_pair(), &w.host.tls.certificates) else {
         return false;
     };
-    let authorities = tls::issuers(&shared.certificate, &certificates.trusted);
+    let cas = tls::issuers(&shared.certificate, &certificates.trusted);
     let ends_s = |pem: &str| Certificate::leaf(pem).map_or(i64::MIN, |leaf| leaf.not_after_s);
     let is_overdue = PairState::of(&pair.certificate, w.now_s).is_overdue();
     let is_outlived = is_overdue && ends_s(&shared.certificate) > ends_s(&pair.certificate);
-    !is_outlived && is_usable(w, pair, &authorities.to_pem())
+    !is_outlived && is_usable(w, pair, &cas.to_pem())
 }
 
 /// When a pair becomes overdue (Unix time, in seconds).
@@ -82,11 +82,11 @@ fn is_usable(w: &World, pair: &Pair, ca: &str) -> bool {
 }
 
 /// The new content of the application's databag under a related authority; the leader writes it.
-pub fn to_share(w: &World) -> Option<AuthorityRecord> {
-    if w.authority.is_internal() || !w.writes_for_application() {
+pub fn to_share(w: &World) -> Option<ServerCaRecord> {
+    if w.server_ca.is_internal() || !w.writes_for_application() {
         return None;
     }
-    let old = &w.peers.authority;
+    let old = &w.peers.server_ca_record;
     let before = old.certificate.as_ref().and_then(|pem| Bundle::parse(pem).ok());
     // The internal CA was replaced by a related one, and nobody trusts it any more.
     let is_left = before.is_some_and(|before| ca_rotation::is_dropped(w, &before));
@@ -97,11 +97,11 @@ pub fn to_share(w: &World) -> Option<AuthorityRecord> {
     if !w.uses_signed_clients() {
         record.client = None;
         record.consumers.clear();
-    } else if w.authority.relation.is_some() {
-        record.client = match w.authority.signed {
+    } else if w.server_ca.relation.is_some() {
+        record.client = match w.server_ca.signed {
             // An authority that creates keys hands the shared pair to every unit, but not its successors.
             CsrReplies::Silent => {
-                w.authority.renewed_client().or(record.client).filter(|pair| is_in_use(w, pair))
+                w.server_ca.renewed_client().or(record.client).filter(|pair| is_in_use(w, pair))
             }
             CsrReplies::Said(_) | CsrReplies::Unreadable(_) => {
                 related_authority::client(w, &Client::Shared).to_share().or(record.client)
@@ -118,15 +118,15 @@ pub fn to_share(w: &World) -> Option<AuthorityRecord> {
 }
 
 /// The internal CA and its key should be deleted, and nothing has been created in its place.
-pub fn forgets_authority(w: &World, record: &AuthorityRecord) -> bool {
-    w.peers.authority.certificate.is_some() && record.certificate.is_none()
+pub fn forgets_authority(w: &World, record: &ServerCaRecord) -> bool {
+    w.peers.server_ca_record.certificate.is_some() && record.certificate.is_none()
 }
 
 /// This consumer's pair, if it is to be shared.
 fn own(w: &World, tag: &str, name: &str) -> Option<Pair> {
-    let shared = w.peers.authority.consumers.get(tag);
-    let AuthorityReply::Usable(offered) = &w.authority.answer else { return shared.cloned() };
-    let new = match w.authority.signed {
+    let shared = w.peers.server_ca_record.consumers.get(tag);
+    let ServerCaReply::Usable(offered) = &w.server_ca.answer else { return shared.cloned() };
+    let new = match w.server_ca.signed {
         CsrReplies::Said(_) => related_authority::client(w, &Client::Relation(tag.to_owned())).to_share(),
         CsrReplies::Silent => {
             let made = made(w, name).filter(|pair| is_usable(w, pair, &offered.ca));
@@ -140,24 +140,24 @@ fn own(w: &World, tag: &str, name: &str) -> Option<Pair> {
 /// It comes from the current authority, or from the one that is still in use. While that is uncertain, every
 /// pair counts as in use.
 fn is_in_use(w: &World, pair: &Pair) -> bool {
-    let AuthorityReply::Usable(offered) = &w.authority.answer else { return true };
+    let ServerCaReply::Usable(offered) = &w.server_ca.answer else { return true };
     is_usable(w, pair, &current_cas(w, offered)) || serves(w, pair)
 }
 
 /// The client whose pair from the authority cannot be used, and why, for the operator. That client keeps
 /// another pair.
 pub(crate) fn refused(w: &World) -> Option<Warning> {
-    let AuthorityReply::Usable(offered) = &w.authority.answer else { return None };
-    if w.authority.is_internal() || !w.leads() || !w.uses_signed_clients() {
+    let ServerCaReply::Usable(offered) = &w.server_ca.answer else { return None };
+    if w.server_ca.is_internal() || !w.leads() || !w.uses_signed_clients() {
         return None;
     }
-    let answered = |tag: &str, name: &str| match w.authority.signed {
+    let answered = |tag: &str, name: &str| match w.server_ca.signed {
         CsrReplies::Said(_) => related_authority::client(w, &Client::Relation(tag.to_owned())).answered(),
         CsrReplies::Silent => made(w, name).cloned(),
         CsrReplies::Unreadable(_) => None,
     };
     w.client_names().into_iter().find_map(|(tag, name)| {
-        let shared = w.peers.authority.consumers.get(&tag);
+        let shared = w.peers.server_ca_record.consumers.get(&tag);
         let new = answered(&tag, &name).filter(|_| !shared.is_some_and(|pair| is_good(w, pair)))?;
         let why = tls::why_not_usable(&new.certificate, &new.key, &current_cas(w, offered), &[], w.now_s)?;
         Some(Warning::ClientCertificate { name, why: why.to_string() })
@@ -166,12 +166,12 @@ pub(crate) fn refused(w: &World) -> Option<Warning> {
 
 /// What an authority of the older protocol has created for a request that still exists.
 fn made<'a>(w: &'a World, name: &str) -> Option<&'a Pair> {
-    w.authority.clients.get(name).filter(|_| clients_asked_for(&w.authority.published).contains_key(name))
+    w.server_ca.clients.get(name).filter(|_| clients_asked_for(&w.server_ca.published).contains_key(name))
 }
 
 /// The CAs of this unit's answer and of all others, as PEM.
 fn current_cas(w: &World, offered: &Credentials) -> String {
-    offered.ca.clone() + &w.authority.signed.cas().to_pem()
+    offered.ca.clone() + &w.server_ca.signed.cas().to_pem()
 }
 
 fn is_fresh(w: &World, pair: &Pair) -> bool {
@@ -180,18 +180,18 @@ fn is_fresh(w: &World, pair: &Pair) -> bool {
 
 /// A pair that needs no replacement, as far as is known now.
 fn is_good(w: &World, pair: &Pair) -> bool {
-    match &w.authority.answer {
-        AuthorityReply::Usable(offered) => is_usable(w, pair, &current_cas(w, offered)) && is_fresh(w, pair),
-        AuthorityReply::Nothing | AuthorityReply::Incomplete(_) | AuthorityReply::Refused(_) => true,
+    match &w.server_ca.answer {
+        ServerCaReply::Usable(offered) => is_usable(w, pair, &current_cas(w, offered)) && is_fresh(w, pair),
+        ServerCaReply::Nothing | ServerCaReply::Incomplete(_) | ServerCaReply::Refused(_) => true,
     }
 }
 
 /// The common names that this unit requests from an authority of the older protocol. The leader requests what
 /// is not shared yet; a unit repeats its request as long as the answer is in use.
 pub(crate) fn asks_for(w: &World) -> BTreeSet<String> {
-    let asked = clients_asked_for(&w.authority.published);
+    let asked = clients_asked_for(&w.server_ca.published);
     let wants = |tag: &str, name: &str| {
-        let shared = w.peers.authority.consumers.get(tag);
+        let shared = w.peers.server_ca_record.consumers.get(tag);
         let is_used = shared.is_some_and(|pair| made(w, name).is_some_and(|made| made.key == pair.key));
         if asked.contains_key(name) {
             return w.leads() || is_used;
@@ -204,8 +204,8 @@ pub(crate) fn asks_for(w: &World) -> BTreeSet<String> {
 /// When this unit has to check the client pairs again (Unix time, in seconds). The leader renews them when
 /// they are due; if nobody has, every unit replaces a pair before it expires.
 pub(crate) fn renewal_s(w: &World) -> Option<u64> {
-    let record = &w.peers.authority;
-    let renews = w.authority.is_internal() || matches!(w.authority.signed, CsrReplies::Said(_));
+    let record = &w.peers.server_ca_record;
+    let renews = w.server_ca.is_internal() || matches!(w.server_ca.signed, CsrReplies::Said(_));
     let all = record.client.iter().chain(record.consumers.values()).filter(|_| renews && w.leads());
     let due = all.filter_map(|pair| u64::try_from(Certificate::leaf(&pair.certificate)?.due_s()).ok());
     let own = w.related.iter().filter_map(|one| pair(w, one)).filter(|own| Some(own) != w.host.shared_pair());

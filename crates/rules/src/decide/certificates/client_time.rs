@@ -20,23 +20,23 @@ pub(super) const BEFORE_EXPIRY_S: u64 = 600;
 
 /// What clients have to load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Load {
-    Authority,
+pub(super) enum ClientsMustLoad {
+    Ca,
     Certificate,
 }
 
 /// A round of the change that clients must be ready for.
 pub(super) struct Round<'a> {
-    pub load: Load,
+    pub load: ClientsMustLoad,
     /// The new CAs.
-    pub authorities: &'a Bundle,
+    pub cas: &'a Bundle,
     /// This unit's files.
     pub certificates: &'a InstalledCertificates,
 }
 
 impl Round<'_> {
     /// `None` once the clients' time is over.
-    pub fn holds(&self, w: &World) -> Option<Next> {
+    pub fn wait_for_clients(&self, w: &World) -> Option<Next> {
         if !self.concerns_clients(w) {
             return None;
         }
@@ -76,7 +76,7 @@ impl Round<'_> {
     /// If only the client CA signs for clients, their certificates stay.
     pub fn concerns_clients(&self, w: &World) -> bool {
         let is_for_related =
-            self.load == Load::Authority || w.host.tls.port_trust.admits(&Anchor::ServerCaForClients);
+            self.load == ClientsMustLoad::Ca || w.host.tls.port_trust.admits(&Anchor::ServerCaForClients);
         (is_for_related && w.has_clients()) || self.concerns_named_clients(w)
     }
 
@@ -84,7 +84,7 @@ impl Round<'_> {
     /// Without a delay they have no time for that, so the change does not wait for another hook either.
     fn concerns_named_clients(&self, w: &World) -> bool {
         let is_requested = w.is_rotating() || is_switching(w);
-        self.load == Load::Authority && is_requested && w.has_named_clients() && !Delay::is_waived(w)
+        self.load == ClientsMustLoad::Ca && is_requested && w.has_named_clients() && !Delay::is_waived(w)
     }
 
     /// Juju passes nothing on before a hook ends.
@@ -101,18 +101,18 @@ impl Round<'_> {
     /// Whether an earlier hook of this unit has told every client that it has told anything.
     fn is_told(&self, w: &World) -> bool {
         let knows = |one: &Related| match self.load {
-            Load::Authority => {
-                Some(Bundle::parse(one.published.get("client_ca")?).ok()?.contains_all(self.authorities))
+            ClientsMustLoad::Ca => {
+                Some(Bundle::parse(one.published.get("client_ca")?).ok()?.contains_all(self.cas))
             }
-            Load::Certificate => {
+            ClientsMustLoad::Certificate => {
                 let pem = one.published.get("client_cert")?;
                 let is_own = Certificate::leaf(pem).is_some_and(|leaf| generation(&leaf).is_some());
-                Some(is_own || tls::issuers(pem, self.authorities) != Bundle::default())
+                Some(is_own || tls::issuers(pem, self.cas) != Bundle::default())
             }
         };
         // The operator cannot issue credentials, or see the deadline, before the hook that brings the new CA has ended.
         let is_published =
-            UnitTrust::read(&w.peers.own).trusted.is_some_and(|cas| cas.contains_all(self.authorities));
+            UnitTrust::read(&w.peers.own).trusted.is_some_and(|cas| cas.contains_all(self.cas));
         w.related.iter().filter_map(knows).all(|knows| knows)
             && (is_published || !self.concerns_named_clients(w))
     }
@@ -125,15 +125,15 @@ impl Round<'_> {
         };
         let own = self.certificates;
         match self.load {
-            Load::Authority => own.not_after_s.min(last_s(&own.issuers)).saturating_sub(BEFORE_EXPIRY_S),
-            Load::Certificate => last_s(&own.trusted.without(self.authorities)),
+            ClientsMustLoad::Ca => own.not_after_s.min(last_s(&own.issuers)).saturating_sub(BEFORE_EXPIRY_S),
+            ClientsMustLoad::Certificate => last_s(&own.trusted.without(self.cas)),
         }
     }
 
     /// Tells this round from the other, and from those of another change.
     fn name(&self) -> String {
-        let load = if self.load == Load::Authority { "ca" } else { "certificate" };
-        let sorted = self.authorities.clone().sorted();
+        let load = if self.load == ClientsMustLoad::Ca { "ca" } else { "certificate" };
+        let sorted = self.cas.clone().sorted();
         sorted
             .certificates()
             .iter()
@@ -143,9 +143,9 @@ impl Round<'_> {
     /// `rotate-ca` has one window for both the new CA and the new certificates, which is its step 2.
     fn reason(&self, w: &World, until_s: u64) -> Reason {
         let (step, what) = match self.load {
-            Load::Authority if w.is_rotating() => (CaStep::Switch, "the new CA"),
-            Load::Authority => (CaStep::Trust, "the new CA"),
-            Load::Certificate => (CaStep::Switch, NEW_CERTIFICATES),
+            ClientsMustLoad::Ca if w.is_rotating() => (CaStep::Switch, "the new CA"),
+            ClientsMustLoad::Ca => (CaStep::Trust, "the new CA"),
+            ClientsMustLoad::Certificate => (CaStep::Switch, NEW_CERTIFICATES),
         };
         waiting_for_clients(w, step, what, until_s).into()
     }

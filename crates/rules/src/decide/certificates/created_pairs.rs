@@ -23,16 +23,16 @@ use crate::world::renewal::{PairState, wants_successor};
 
 /// This unit's requests in the older protocol; `None` while it does not know its names.
 pub(crate) fn requests(w: &World) -> Option<Changes> {
-    let (created, published) = (&w.authority.created, &w.authority.published);
+    let (created, published) = (&w.server_ca.created, &w.server_ca.published);
     let before = server_renewal_s(published);
     let server =
         renewal_for_retired_key_s(w, before).or_else(|| renewal_s(w, created.server.as_ref(), before));
-    let mut all = w.authority.request.as_ref()?.write(server);
+    let mut all = w.server_ca.request.as_ref()?.write(server);
     let changed_s = names_changed_s(w, &all);
     all.insert(NAMES_CHANGED.to_owned(), changed_s.map(|at_s| at_s.to_string()));
     let asked = clients_asked_for(published);
     let consumer = |name: String| {
-        let answer = w.authority.clients.get(&name).filter(|_| w.leads() && asked.contains_key(&name));
+        let answer = w.server_ca.clients.get(&name).filter(|_| w.leads() && asked.contains_key(&name));
         let renewal_s = renewal_s(w, answer, asked.get(&name).copied().flatten());
         (name, renewal_s)
     };
@@ -50,7 +50,7 @@ pub(crate) fn requests(w: &World) -> Option<Changes> {
 
 /// When this unit replaced an earlier request with the `wanted` one. A first request has no earlier answer to excuse.
 fn names_changed_s(w: &World, wanted: &Changes) -> Option<u64> {
-    let published = &w.authority.published;
+    let published = &w.server_ca.published;
     if wanted.get("sans")?.as_ref() != Some(published.get("sans")?) {
         return Some(w.now_s);
     }
@@ -60,7 +60,7 @@ fn names_changed_s(w: &World, wanted: &Changes) -> Option<u64> {
 /// Until when the authority may go on offering the answer to an earlier request (Unix time, in seconds). `None` once it
 /// has signed the current names, or is late.
 pub(crate) fn answer_due_s(w: &World) -> Option<u64> {
-    if w.authority.is_internal() || w.authority.signed != CsrReplies::Silent {
+    if w.server_ca.is_internal() || w.server_ca.signed != CsrReplies::Silent {
         return None;
     }
     let wanted = requests(w)?;
@@ -69,7 +69,7 @@ pub(crate) fn answer_due_s(w: &World) -> Option<u64> {
         return None;
     }
     let names: Vec<String> = serde_json::from_str(wanted.get("sans")?.as_ref()?).ok()?;
-    let offered = Certificate::leaf(&w.authority.created.server.as_ref()?.certificate)?;
+    let offered = Certificate::leaf(&w.server_ca.created.server.as_ref()?.certificate)?;
     names.iter().any(|name| !offered.covers(name)).then_some(changed_s + OPEN_S)
 }
 
@@ -99,13 +99,13 @@ fn is_past_due(w: &World, certificate: &str) -> bool {
 
 /// When the first pair that this unit has to get renewed is due (Unix time, in seconds).
 pub(crate) fn due_s(w: &World) -> Option<u64> {
-    if w.authority.is_internal() || w.authority.signed != CsrReplies::Silent {
+    if w.server_ca.is_internal() || w.server_ca.signed != CsrReplies::Silent {
         return None;
     }
-    let created = &w.authority.created;
+    let created = &w.server_ca.created;
     let mut all = Vec::from_iter(&created.server);
     if w.leads() && w.uses_signed_clients() {
-        all.extend(created.client.iter().chain(w.peers.authority.consumers.values()));
+        all.extend(created.client.iter().chain(w.peers.server_ca_record.consumers.values()));
     }
     all.into_iter().filter_map(|pair| u64::try_from(Certificate::leaf(&pair.certificate)?.due_s()).ok()).min()
 }
@@ -118,7 +118,7 @@ mod tests {
     use crate::decide::rig::worlds::{consumer, settled, three};
     use crate::decide::{certificates, look_again_s};
     use crate::relations::certificates::Request;
-    use crate::world::{AuthorityReply, Leadership};
+    use crate::world::{Leadership, ServerCaReply};
 
     const LIFE_S: u64 = 900;
 
@@ -136,22 +136,22 @@ mod tests {
     fn answered(leadership: Leadership) -> World {
         let mut w = settled(0, &three());
         (w.leadership, w.related) = (leadership, vec![consumer("db:7")]);
-        w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
+        w.server_ca.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
         publish(&mut w);
         answer(&mut w, 0);
         w
     }
 
     fn answer(w: &mut World, age_s: u64) {
-        w.authority.created.server = Some(pair(w, "etcd-0", age_s));
-        w.authority.created.client = Some(pair(w, "global-client", age_s));
-        w.authority.clients.insert("client-db-7".to_owned(), pair(w, "client-db-7", age_s));
+        w.server_ca.created.server = Some(pair(w, "etcd-0", age_s));
+        w.server_ca.created.client = Some(pair(w, "global-client", age_s));
+        w.server_ca.clients.insert("client-db-7".to_owned(), pair(w, "client-db-7", age_s));
     }
 
     /// Whether the requests have changed.
     fn publish(w: &mut World) -> bool {
         let bag = requests(w).unwrap().into_iter().filter_map(|(key, text)| Some((key, text?))).collect();
-        std::mem::replace(&mut w.authority.published, bag) != w.authority.published
+        std::mem::replace(&mut w.server_ca.published, bag) != w.server_ca.published
     }
 
     #[test]
@@ -163,7 +163,7 @@ mod tests {
             assert!(!publish(&mut w));
             w.now_s += 1;
             assert!(publish(&mut w));
-            let (bag, name) = (&w.authority.published, format!("renewal-{}.invalid", w.now_s));
+            let (bag, name) = (&w.server_ca.published, format!("renewal-{}.invalid", w.now_s));
             assert!(bag["sans"].ends_with(&format!(r#""localhost","{name}"]"#)), "{bag:?}");
             let clients =
                 serde_json::json!({"client-db-7": {"sans": [name]}, "global-client": {"sans": [name]}});
@@ -180,8 +180,8 @@ mod tests {
     fn a_follower_renews_only_its_server_pair() {
         let mut w = answered(Leadership::Follower);
         w.now_s += 600;
-        assert!(publish(&mut w) && w.authority.published["sans"].contains("renewal-"));
-        assert!(clients_asked_for(&w.authority.published).is_empty());
+        assert!(publish(&mut w) && w.server_ca.published["sans"].contains("renewal-"));
+        assert!(clients_asked_for(&w.server_ca.published).is_empty());
     }
 
     /// Its clock is behind, or it has given the old pair again.
@@ -202,19 +202,19 @@ mod tests {
     #[test]
     fn only_a_requested_pair_is_shared() {
         let mut w = answered(Leadership::Leader);
-        assert_eq!(w.authority.renewed_client(), None, "every unit gets it from the authority");
-        let renewed = w.authority.created.client.clone().unwrap();
-        w.authority.clients.insert("global-client".to_owned(), renewed.clone());
-        assert_eq!(w.authority.renewed_client(), Some(renewed));
-        w.authority.answer = AuthorityReply::Refused("it has expired".to_owned());
-        assert_eq!(w.authority.renewed_client(), None);
+        assert_eq!(w.server_ca.renewed_client(), None, "every unit gets it from the authority");
+        let renewed = w.server_ca.created.client.clone().unwrap();
+        w.server_ca.clients.insert("global-client".to_owned(), renewed.clone());
+        assert_eq!(w.server_ca.renewed_client(), Some(renewed));
+        w.server_ca.answer = ServerCaReply::Refused("it has expired".to_owned());
+        assert_eq!(w.server_ca.renewed_client(), None);
     }
 
     /// The authority still offers a certificate without the name that this unit has just added to its request.
     fn with_new_name() -> World {
         let mut w = answered(Leadership::Follower);
-        w.authority.request.as_mut().unwrap().sans.insert("balancer.example.com".to_owned());
-        w.authority.answer = AuthorityReply::Refused("it does not cover balancer.example.com".to_owned());
+        w.server_ca.request.as_mut().unwrap().sans.insert("balancer.example.com".to_owned());
+        w.server_ca.answer = ServerCaReply::Refused("it does not cover balancer.example.com".to_owned());
         assert_eq!(answer_due_s(&w), Some(w.now_s + OPEN_S));
         assert!(publish(&mut w));
         w
@@ -236,14 +236,14 @@ mod tests {
     #[test]
     fn a_faulty_answer_to_the_new_request_blocks_the_unit_at_once() {
         let mut w = with_new_name();
-        let names = Vec::from_iter(w.authority.request.clone().unwrap().sans);
+        let names = Vec::from_iter(w.server_ca.request.clone().unwrap().sans);
         let life =
             Validity { not_before_s: tls::seconds(w.now_s), not_after_s: tls::seconds(w.now_s + LIFE_S) };
         let asked = tls::Request::new("etcd-0", &names).unwrap();
         let signed =
             Authority::create("ca", life).unwrap().sign_member(&asked.csr_pem, "etcd-0", &names, life);
-        w.authority.created.server.as_mut().unwrap().certificate = signed.unwrap();
-        w.authority.answer = AuthorityReply::Refused("its key belongs to another certificate".to_owned());
+        w.server_ca.created.server.as_mut().unwrap().certificate = signed.unwrap();
+        w.server_ca.answer = ServerCaReply::Refused("its key belongs to another certificate".to_owned());
         assert!(certificates::trouble(&w).unwrap().to_string().contains("cannot be used"));
     }
 }

@@ -8,7 +8,7 @@ use etcd_charm_ports::tls::Bundle;
 use super::ca_rotation;
 use super::client_time::{BEFORE_EXPIRY_S, Round};
 use crate::decide::rotation::{trusts, who_does_not};
-use crate::relations::access::Authorities;
+use crate::relations::access::CaGeneration;
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::world::{Peer, World};
 
@@ -36,7 +36,7 @@ pub(super) fn who_is_awaited(w: &World, cas: &Bundle) -> Option<String> {
     let is_last_chance = last_chances_s(w).any(|at_s| w.now_s >= at_s);
     let is_last_minute = last_minutes_s(w).is_some_and(|at_s| w.now_s >= at_s);
     let generation = w.peers.access.authorities.as_ref().filter(|_| w.is_rotating());
-    let client_cas = Trust::from_iter(generation.map(Authorities::anchor));
+    let client_cas = Trust::from_iter(generation.map(CaGeneration::anchor));
     let is_ready = |peer: &Peer| trusts(peer, cas) && trusts(peer, &client_cas);
     who_does_not(w, |peer| is_ready(peer) || (is_last_chance && (is_last_minute || !serves(w, peer))))
 }
@@ -50,7 +50,7 @@ pub(super) fn is_servers_last_chance(w: &World) -> bool {
 /// Whether the server takes its new certificate now, whatever the other units and the client pair wait for.
 pub(super) fn server_switches_now(w: &World, round: &Round<'_>) -> bool {
     let is_useless = w.host.issued_server().is_some_and(|server| !server.is_valid(w.now_s));
-    is_servers_last_chance(w) && (is_useless || round.holds(w).is_none())
+    is_servers_last_chance(w) && (is_useless || round.wait_for_clients(w).is_none())
 }
 
 /// The next of these deadlines (Unix time, in seconds).

@@ -19,7 +19,7 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     };
     Some(match notice::ends_s(w) {
         Some(until_s) => Warning::NamesDeferred { names, until: times::deadline(until_s) },
-        None => Warning::NamesUnsigned { names, authority: w.authority.signer().to_owned() },
+        None => Warning::NamesUnsigned { names, authority: w.server_ca.signer().to_owned() },
     })
 }
 

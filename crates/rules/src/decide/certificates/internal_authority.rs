@@ -13,7 +13,7 @@ use etcd_charm_ports::tls::{self, KeyKind};
 
 use super::own_request;
 use crate::reason::AccessTrouble;
-use crate::relations::authority::{AuthorityRecord, KEY, OwnRequest};
+use crate::relations::authority::{KEY, OwnRequest, ServerCaRecord};
 use crate::relations::certificates::Pair;
 use crate::step::{Step, StepKind};
 use crate::world::renewal::PairState;
@@ -26,7 +26,7 @@ const CLOCK_IS_SET_BY_S: u64 = 600;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issue {
     /// The new content of the application's databag, without what is still to be signed.
-    pub record: AuthorityRecord,
+    pub record: ServerCaRecord,
     /// Requests (PEM) to sign, by the unit's tag.
     pub units: BTreeMap<String, String>,
     /// A new client pair is needed.
@@ -47,18 +47,18 @@ impl Issue {
 /// This unit's key and request, on the leader the authority, and the certificate if nobody else signs it.
 pub(crate) fn prepare_and_sign(w: &World) -> Option<Step> {
     let leads = w.leads();
-    let record = &w.peers.authority;
+    let record = &w.peers.server_ca_record;
     if let Some(draft) = &w.host.tls.draft
-        && !(w.authority.is_internal() && leads && record.is_replaced_by(draft, w.now_s))
+        && !(w.server_ca.is_internal() && leads && record.is_replaced_by(draft, w.now_s))
         && w.peers.relation.is_some()
     {
         return Some(Step::ForgetDraft);
     }
     // Without the peer relation it is unknown whether an authority already exists.
-    if !w.authority.is_internal() || w.peers.relation.is_none() || is_clock_behind(w) {
+    if !w.server_ca.is_internal() || w.peers.relation.is_none() || is_clock_behind(w) {
         return None;
     }
-    let tag = &w.authority.request.as_ref()?.tag;
+    let tag = &w.server_ca.request.as_ref()?.tag;
     let current = record.with(w.host.tls.draft.as_ref().filter(|_| leads), w.now_s);
     let certificate = |own: &OwnRequest| {
         let signed_here = own.certificate.as_ref().filter(|pem| current.has_signed(pem, &own.request));
@@ -78,7 +78,7 @@ pub(crate) fn prepare_and_sign(w: &World) -> Option<Step> {
 /// what they sign is lost, so those members would wait for it in turn. Every unit can read the authority's
 /// key.
 fn may_have_no_signer(w: &World) -> bool {
-    let is_leaving = !w.peers.leaving.is_empty() && w.peers.authority.certificate.is_some();
+    let is_leaving = !w.peers.leaving.is_empty() && w.peers.server_ca_record.certificate.is_some();
     is_leaving && w.attempts.failed(StepKind::SignOwn).is_none()
 }
 
@@ -92,15 +92,15 @@ fn is_clock_behind(w: &World) -> bool {
         return false;
     };
     let is_early = |pem: &String| PairState::of(pem, w.now_s) == PairState::Early;
-    is_early(&own.server_certificate) || w.peers.authority.certificate.as_ref().is_some_and(is_early)
+    is_early(&own.server_certificate) || w.peers.server_ca_record.certificate.as_ref().is_some_and(is_early)
 }
 
 /// What the leader has to sign or record at the end of its run.
 pub fn to_issue(w: &World) -> Option<Issue> {
-    if !w.authority.is_internal() || !w.writes_for_application() || is_clock_behind(w) {
+    if !w.server_ca.is_internal() || !w.writes_for_application() || is_clock_behind(w) {
         return None;
     }
-    let old = &w.peers.authority;
+    let old = &w.peers.server_ca_record;
     let mut record = old.with(w.host.tls.draft.as_ref(), w.now_s);
     record.certificate.as_ref()?;
     let is_new = record.certificate != old.certificate;
@@ -158,7 +158,7 @@ fn names_only_itself(w: &World, unit: &UnitName, request: &str) -> bool {
 pub(crate) fn unsigned_request(w: &World) -> Option<AccessTrouble> {
     let mut asked = w.peers.existing().filter_map(|(unit, peer)| Some((unit, peer.request.as_ref()?)));
     let (unit, _) = asked.find(|(unit, request)| {
-        w.leads() && w.authority.is_internal() && !names_only_itself(w, unit, request)
+        w.leads() && w.server_ca.is_internal() && !names_only_itself(w, unit, request)
     })?;
     Some(AccessTrouble::NotSigned { unit: unit.to_string() })
 }
@@ -189,9 +189,9 @@ mod tests {
         let mut w = ready(0);
         w.leadership = leadership;
         w.host.tls.credentials = None;
-        w.authority.kind = CertificateAuthority::Internal;
-        w.authority.relation = None;
-        w.authority.request = Some(crate::relations::certificates::Request::new(
+        w.server_ca.kind = CertificateAuthority::Internal;
+        w.server_ca.relation = None;
+        w.server_ca.request = Some(crate::relations::certificates::Request::new(
             &w.unit,
             &w.addresses.all.clone(),
             &["machine".to_owned()],
@@ -200,7 +200,7 @@ mod tests {
     }
 
     fn own(w: &World) -> OwnRequest {
-        let wanted = w.authority.request.as_ref().unwrap();
+        let wanted = w.server_ca.request.as_ref().unwrap();
         let sans: Vec<String> = wanted.sans.iter().cloned().collect();
         let made = Request::new(&wanted.common_name, &sans).unwrap();
         OwnRequest {
@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn the_leader_signs_no_name_of_another() {
         let mut w = internal(Leadership::Leader);
-        w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
+        w.peers.server_ca_record = w.peers.server_ca_record.with(Some(&draft()), w.now_s);
         w.juju.options.as_mut().unwrap().extra_sans = vec!["*.example.com".into()];
         w.peers.expected = None;
         let all: [(&str, &[&str], bool); 6] = [
@@ -246,7 +246,7 @@ mod tests {
     #[test]
     fn the_leader_signs_the_names_that_a_unit_has_inherited() {
         let mut w = internal(Leadership::Leader);
-        w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
+        w.peers.server_ca_record = w.peers.server_ca_record.with(Some(&draft()), w.now_s);
         w.peers.expected = None;
         let names = ["10.0.0.1", "one.example", "two.example", "three.example"];
         let mut peer = Peer { request: Some(asking("etcd-1", &names)), ..Peer::default() };
@@ -266,7 +266,7 @@ mod tests {
         w.host.tls.draft = Some(draft());
         assert_eq!(prepare_and_sign(&w), Some(Step::SignOwn));
         assert!(to_issue(&w).unwrap().keep, "Juju does not have the key yet");
-        w.peers.authority = w.peers.authority.with(w.host.tls.draft.as_ref(), w.now_s);
+        w.peers.server_ca_record = w.peers.server_ca_record.with(w.host.tls.draft.as_ref(), w.now_s);
         assert_eq!(prepare_and_sign(&w), Some(Step::ForgetDraft));
         assert!(!to_issue(&w).unwrap().keep);
     }
@@ -277,7 +277,7 @@ mod tests {
         w.host.tls.request = Some(own(&w));
         w.peers.leaving.insert("etcd/1".parse().unwrap());
         assert_eq!(prepare_and_sign(&w), None, "only a leader creates the authority");
-        w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
+        w.peers.server_ca_record = w.peers.server_ca_record.with(Some(&draft()), w.now_s);
         assert_eq!(prepare_and_sign(&w), Some(Step::SignOwn));
         w.attempts.failed.insert(StepKind::SignOwn, "permission denied".into());
         assert_eq!(prepare_and_sign(&w), None, "it waits for the leader");
@@ -307,7 +307,7 @@ mod tests {
             .insert("etcd/1".parse().unwrap(), Peer { request: Some(request.clone()), ..Peer::default() });
         w.juju.peers.expected.as_mut().unwrap().extend(w.juju.peers.units.keys().cloned());
         let signed = |validity| {
-            let mut record = AuthorityRecord::default().with(Some(&made), w.now_s);
+            let mut record = ServerCaRecord::default().with(Some(&made), w.now_s);
             let member = made.authority().sign_member(&request, "etcd-1", &[], validity).unwrap();
             record.issued.insert("etcd_1".to_owned(), member);
             let client = made.authority().sign_client(&request, "client", validity).unwrap();
@@ -316,7 +316,7 @@ mod tests {
         };
         let records = [signed(VALIDITY), signed(early)];
         let wanted = records.map(|record| {
-            w.peers.authority = record;
+            w.peers.server_ca_record = record;
             let issue = to_issue(&w).unwrap();
             (issue.units.len(), issue.client)
         });
@@ -329,7 +329,7 @@ mod tests {
         let mut w = internal(Leadership::Leader);
         w.host.tls.credentials = Some(credentials());
         w.host.tls.request = Some(own(&w));
-        w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
+        w.peers.server_ca_record = w.peers.server_ca_record.with(Some(&draft()), w.now_s);
         w.now_s -= 30 * 86_400;
         assert_eq!(
             prepare_and_sign(&w),
@@ -346,8 +346,8 @@ mod tests {
     #[test]
     fn the_leader_signs_pending_requests_and_drops_missing_units() {
         let mut w = internal(Leadership::Leader);
-        w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
-        w.peers.authority.issued.insert("etcd_9".to_owned(), "of a unit that is gone".to_owned());
+        w.peers.server_ca_record = w.peers.server_ca_record.with(Some(&draft()), w.now_s);
+        w.peers.server_ca_record.issued.insert("etcd_9".to_owned(), "of a unit that is gone".to_owned());
         let request = asking("etcd-1", &["10.0.0.2"]);
         w.peers
             .units

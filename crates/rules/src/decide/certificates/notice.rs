@@ -32,7 +32,7 @@ pub fn record_packed(w: &World, pair: &Pair) -> Changes {
 
 /// Whether a quiet renewal of the CA would get a notice.
 pub(super) fn is_owed(w: &World) -> bool {
-    let signs_requests = !w.authority.is_internal() && matches!(w.authority.signed, CsrReplies::Said(_));
+    let signs_requests = !w.server_ca.is_internal() && matches!(w.server_ca.signed, CsrReplies::Said(_));
     let is_requested = is_switching(w) || (w.is_rotating() && w.rotates_server_key());
     if Delay::is_waived(w) || !signs_requests || is_requested {
         return false;
@@ -45,7 +45,7 @@ pub(super) fn is_owed(w: &World) -> bool {
 pub(crate) fn ends_s(w: &World) -> Option<u64> {
     let new = pending(w)?;
     let old = w.host.tls.credentials.as_ref()?;
-    let (relation, _) = w.authority.relation.as_ref()?;
+    let (relation, _) = w.server_ca.relation.as_ref()?;
     let is_renewal =
         w.host.tls.request.as_ref()?.renews_on == Some(relation.tag()) && new.server_key != old.server_key;
     let keeps_ca = has_same_ca(
@@ -61,7 +61,7 @@ pub(crate) fn ends_s(w: &World) -> Option<u64> {
 /// Whether this unit has an address or a host name that its certificate lacks. Only `extra_sans` can wait.
 fn has_moved(w: &World) -> bool {
     let leaf = w.host.tls.credentials.as_ref().and_then(|old| Certificate::leaf(&old.server_certificate));
-    let (Some(leaf), Some(request), Ok(options)) = (leaf, &w.authority.request, &w.options) else {
+    let (Some(leaf), Some(request), Ok(options)) = (leaf, &w.server_ca.request, &w.options) else {
         return false;
     };
     request.sans.iter().any(|name| !leaf.covers(name) && !options.extra_sans.contains(name))
@@ -71,13 +71,13 @@ fn has_moved(w: &World) -> bool {
 fn is_revoked_meanwhile(w: &World) -> bool {
     let Some(own) = &w.host.tls.certificates else { return false };
     let in_use_s = own.issuers.certificates().iter().map(|ca| ca.not_before_s).min();
-    let gone = own.trusted.without(&w.authority.signed.cas());
+    let gone = own.trusted.without(&w.server_ca.signed.cas());
     gone.certificates().iter().any(|ca| Some(ca.not_before_s) > in_use_s)
 }
 
 pub(crate) fn note(w: &World) -> Option<Warning> {
     Some(Warning::CaRenewed {
         until: times::deadline(ends_s(w)?),
-        authority: w.authority.signer().to_owned(),
+        authority: w.server_ca.signer().to_owned(),
     })
 }

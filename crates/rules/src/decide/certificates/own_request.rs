@@ -16,7 +16,7 @@ pub(crate) fn make(
     key: KeyKind,
     certificate: impl Fn(&OwnRequest) -> Option<String>,
 ) -> Option<Step> {
-    let wanted = w.authority.request.as_ref()?;
+    let wanted = w.server_ca.request.as_ref()?;
     let sans: Vec<String> = wanted.sans.iter().cloned().collect();
     let is_current = w.host.tls.request.as_ref().is_some_and(|own| {
         let asked = tls::asked(&own.request).filter(|asked| asked.is_for(&wanted.common_name, &sans));
@@ -44,7 +44,7 @@ fn is_needed_first(w: &World, answer: &str) -> bool {
 /// Whether the related authority's CA for this answer ends soon, or has a successor. A new request makes the authority
 /// drop the answer, so it is put to use first.
 fn is_of_passing_ca(w: &World, own: &OwnRequest, certificate: &str) -> bool {
-    let signed = &w.authority.signed;
+    let signed = &w.server_ca.signed;
     let is_used =
         w.host.tls.credentials.as_ref().is_some_and(|files| files.server_certificate == certificate);
     signed.is_ca_ending(certificate, own.made_s, w.now_s) || (is_used && signed.supersede(certificate))

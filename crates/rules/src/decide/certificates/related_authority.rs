@@ -36,23 +36,23 @@ pub(crate) fn make_requests(w: &World) -> Option<Next> {
 
 fn step(w: &World) -> Option<Step> {
     // Without the peer relation it is unknown whether a client pair already exists.
-    if w.authority.is_internal() || w.authority.relation.is_none() || w.peers.relation.is_none() {
+    if w.server_ca.is_internal() || w.server_ca.relation.is_none() || w.peers.relation.is_none() {
         return None;
     }
-    match w.authority.signed {
+    match w.server_ca.signed {
         // It is unknown what the authority has already signed.
         CsrReplies::Unreadable(_) => return None,
         // Whichever protocol the authority speaks, a new request is what retires the keys.
         CsrReplies::Silent if w.must_retire_keys() => return own_request::make(w, key_kind(w), |_| None),
-        CsrReplies::Silent if !w.authority.has_units || w.authority.created.ca.is_some() => return None,
+        CsrReplies::Silent if !w.server_ca.has_units || w.server_ca.created.ca.is_some() => return None,
         CsrReplies::Silent | CsrReplies::Said(_) => {}
     }
-    let signed = |own: &OwnRequest| Some(w.authority.signed.to(&own.request)?.certificate.clone());
+    let signed = |own: &OwnRequest| Some(w.server_ca.signed.to(&own.request)?.certificate.clone());
     let key = key_kind(w);
     if let Some(make) = own_request::make(w, key, signed) {
         return Some(make);
     }
-    w.authority.request.as_ref()?;
+    w.server_ca.request.as_ref()?;
     let mut make = wanted(w);
     let is_other_kind = |request| tls::asked(request).is_some_and(|asked| asked.key != key);
     make.retain(|whose, _| {
@@ -74,7 +74,7 @@ fn wanted(w: &World) -> BTreeMap<Client, String> {
     if !w.uses_signed_clients() {
         return BTreeMap::new();
     }
-    let consumers = match w.authority.signed {
+    let consumers = match w.server_ca.signed {
         CsrReplies::Said(_) => w.client_names(),
         // It may never answer, so nobody waits for it.
         CsrReplies::Silent | CsrReplies::Unreadable(_) => BTreeMap::new(),
@@ -92,7 +92,7 @@ fn gone(w: &World) -> BTreeSet<String> {
 /// A client pair, and this unit's part in it.
 pub(crate) fn client<'a>(w: &'a World, whose: &Client) -> SharedClient<'a> {
     let own = w.host.tls.request.as_ref();
-    SharedClient::new(whose, &w.peers.authority, own, &w.authority.signed, w.leads(), w.now_s)
+    SharedClient::new(whose, &w.peers.server_ca_record, own, &w.server_ca.signed, w.leads(), w.now_s)
 }
 
 /// The requests that this unit makes, in PEM.
@@ -104,25 +104,25 @@ pub(crate) fn requests(w: &World) -> Vec<&str> {
 
 /// When this unit made the oldest request that is still unanswered (Unix time, in seconds).
 fn open_since_s(w: &World) -> Option<u64> {
-    if w.authority.is_internal() || w.authority.created.ca.is_some() || w.why_unread("certificates").is_some()
+    if w.server_ca.is_internal() || w.server_ca.created.ca.is_some() || w.why_unread("certificates").is_some()
     {
         return None;
     }
     let own = w.host.tls.request.as_ref()?;
-    let server = w.authority.signed.to(&own.request).is_none().then_some(own.made_s);
+    let server = w.server_ca.signed.to(&own.request).is_none().then_some(own.made_s);
     let awaited = wanted(w).into_keys().filter(|whose| client(w, whose).awaited().is_some());
     awaited.filter_map(|whose| Some(own.client(&whose)?.made_s)).chain(server).min()
 }
 
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let since_s = open_since_s(w).filter(|since_s| w.now_s >= since_s + OPEN_S)?;
-    Some(Warning::RequestOpen { authority: w.authority.signer().to_owned(), since: times::day(since_s) })
+    Some(Warning::RequestOpen { authority: w.server_ca.signer().to_owned(), since: times::day(since_s) })
 }
 
 /// When an open request gets its warning, or an answer is due by its own lifetime or its CA's (Unix time, in seconds).
 pub(crate) fn due_s(w: &World) -> Option<u64> {
     let own = w.host.tls.request.as_ref()?;
-    let signed = &w.authority.signed;
+    let signed = &w.server_ca.signed;
     let answer = signed.to(&own.request);
     let server = answer.and_then(|answer| signed.ca_due_s(&answer.certificate, own.made_s));
     // The fast path watches only the certificate in use, and an answer may wait for months during a notice.
@@ -134,9 +134,9 @@ pub(crate) fn due_s(w: &World) -> Option<u64> {
 
 /// Whose certificate is in use here although the authority, which answers others, has withdrawn it.
 pub(crate) fn withdrawn(w: &World) -> Option<String> {
-    let CsrReplies::Said(_) = w.authority.signed else { return None };
+    let CsrReplies::Said(_) = w.server_ca.signed else { return None };
     let (own, files) = (w.host.tls.request.as_ref()?, w.host.tls.credentials.as_ref()?);
-    if own.key.trim() == files.server_key.trim() && w.authority.signed.to(&own.request).is_none() {
+    if own.key.trim() == files.server_key.trim() && w.server_ca.signed.to(&own.request).is_none() {
         return Some("the server".to_owned());
     }
     let clients = wanted(w).into_iter().find(|(whose, _)| client(w, whose).is_withdrawn());
@@ -146,14 +146,14 @@ pub(crate) fn withdrawn(w: &World) -> Option<String> {
 /// Which of this unit's requests the authority does not sign, and why.
 pub(crate) fn refused(w: &World) -> Option<String> {
     let own = w.host.tls.request.as_ref()?;
-    if let Some(why) = w.authority.refusals.of(&own.request) {
+    if let Some(why) = w.server_ca.refusals.of(&own.request) {
         return Some(format!("the certificate request of {}: {why}", w.unit));
     }
-    if w.authority.refusals.no_addresses && w.authority.signed.to(&own.request).is_none() {
+    if w.server_ca.refusals.no_addresses && w.server_ca.signed.to(&own.request).is_none() {
         return Some(format!("IP addresses in certificates, and {} needs them", w.unit));
     }
     wanted(w).into_iter().find_map(|(whose, name)| {
-        let why = w.authority.refusals.of(client(w, &whose).request()?)?;
+        let why = w.server_ca.refusals.of(client(w, &whose).request()?)?;
         Some(format!("the certificate request of the client {name:?}: {why}"))
     })
 }
@@ -178,7 +178,7 @@ mod tests {
         let mut w = ready(0);
         w.leadership = leadership;
         let addresses = w.addresses.all.clone();
-        w.authority.request =
+        w.server_ca.request =
             Some(crate::relations::certificates::Request::new(&w.unit, &addresses, &["machine".to_owned()]));
         w
     }
@@ -240,7 +240,7 @@ mod tests {
                    "certificate": certificate, "chain": []})
         };
         let all: Vec<_> = requests(w).into_iter().map(sign).collect();
-        w.authority.signed =
+        w.server_ca.signed =
             CsrReplies::read(&Databag::from([("certificates".to_owned(), json!(all).to_string())]));
     }
 
@@ -265,7 +265,7 @@ mod tests {
         leader.now_s += 10 * 365 * 86_400;
         assert!(settle(&mut leader).is_empty(), "an authority of the older protocol never answers");
         assert_eq!(requests(&leader), shown);
-        leader.authority.request.as_mut().unwrap().sans.insert("etcd.example.com".to_owned());
+        leader.server_ca.request.as_mut().unwrap().sans.insert("etcd.example.com".to_owned());
         assert_eq!(settle(&mut leader), [StepKind::MakeRequest], "a new name needs a new request");
     }
 
@@ -274,38 +274,38 @@ mod tests {
         let (mut w, authority) = (fresh(Leadership::Leader), authority());
         settle(&mut w);
         answer(&mut w, &authority);
-        w.peers.authority.client = shared(&w);
-        assert!(w.peers.authority.client.is_some() && shared(&w).is_none());
+        w.peers.server_ca_record.client = shared(&w);
+        assert!(w.peers.server_ca_record.client.is_some() && shared(&w).is_none());
         w.now_s += LIFE_S.unsigned_abs() / 3 * 2 - 1;
         assert!(settle(&mut w).is_empty());
         w.now_s += 1;
         let old: Vec<String> = requests(&w).into_iter().map(str::to_owned).collect();
         assert_eq!(settle(&mut w), [StepKind::MakeRequest, StepKind::RenewClientRequests]);
         assert!(requests(&w).iter().all(|request| !old.contains(&(*request).to_owned())) && old.len() == 2);
-        let before = w.peers.authority.client.clone();
+        let before = w.peers.server_ca_record.client.clone();
         assert_eq!(shared(&w), None, "not answered yet");
         answer(&mut w, &authority);
-        w.peers.authority.client = shared(&w);
-        assert!(w.peers.authority.client.is_some() && w.peers.authority.client != before);
+        w.peers.server_ca_record.client = shared(&w);
+        assert!(w.peers.server_ca_record.client.is_some() && w.peers.server_ca_record.client != before);
         assert!(settle(&mut w).is_empty());
     }
 
     #[test]
     fn no_request_is_created_if_nobody_would_sign_it() {
         let mut w = fresh(Leadership::Leader);
-        w.authority.relation = None;
+        w.server_ca.relation = None;
         assert_eq!(make_requests(&w), None);
         let mut w = fresh(Leadership::Leader);
         w.peers.relation = None;
         assert_eq!(make_requests(&w), None);
         let mut w = fresh(Leadership::Leader);
-        w.authority.signed = CsrReplies::Unreadable("nonsense".to_owned());
+        w.server_ca.signed = CsrReplies::Unreadable("nonsense".to_owned());
         assert_eq!(make_requests(&w), None, "it may have signed already");
         let mut w = fresh(Leadership::Leader);
-        w.authority.has_units = false;
+        w.server_ca.has_units = false;
         assert_eq!(make_requests(&w), None);
         let mut w = fresh(Leadership::Leader);
-        w.authority.created.ca = Some("PEM".to_owned());
+        w.server_ca.created.ca = Some("PEM".to_owned());
         assert_eq!(make_requests(&w), None, "it creates the keys");
         let mut w = fresh(Leadership::Leader);
         w.attempts
@@ -334,7 +334,7 @@ mod tests {
         settle(&mut unanswered);
         assert_eq!(kinds(&unanswered), [KeyKind::Rsa; 2]);
         answer(&mut w, &authority());
-        w.peers.authority.client = shared(&w);
+        w.peers.server_ca_record.client = shared(&w);
         assert!(settle(&mut w).is_empty() && kinds(&w) == [KeyKind::Ecdsa; 2]);
         w.now_s += LIFE_S.unsigned_abs() / 3 * 2;
         settle(&mut w);
@@ -374,8 +374,8 @@ mod tests {
         assert_eq!(client(&w, &db_7).to_share(), None, "not answered yet");
         answer(&mut w, &authority);
         let pair = client(&w, &db_7).to_share().unwrap();
-        w.peers.authority.client = shared(&w);
-        w.peers.authority.consumers.insert("db-7".to_owned(), pair.clone());
+        w.peers.server_ca_record.client = shared(&w);
+        w.peers.server_ca_record.consumers.insert("db-7".to_owned(), pair.clone());
         w.related.pop();
         assert_eq!(settle(&mut w), [StepKind::RenewClientRequests], "one is gone");
         assert_eq!((requests(&w).len(), w.host.tls.request.as_ref().unwrap().consumers.len()), (3, 1));
@@ -384,10 +384,10 @@ mod tests {
         assert_eq!(requests(&w).len(), 3);
         let mut next = fresh(Leadership::Leader);
         next.leadership = Leadership::Leader;
-        (next.peers, next.authority.signed) = (w.peers.clone(), w.authority.signed.clone());
+        (next.peers, next.server_ca.signed) = (w.peers.clone(), w.server_ca.signed.clone());
         next.related = w.related.clone();
         assert_eq!(settle(&mut next), [StepKind::MakeRequest]);
-        w.peers.authority.consumers.clear();
+        w.peers.server_ca_record.consumers.clear();
         assert_eq!(requests(&w).len(), 2, "another pair is in use");
     }
 
@@ -396,17 +396,17 @@ mod tests {
         let (mut w, authority) = (fresh(Leadership::Leader), authority());
         settle(&mut w);
         answer(&mut w, &authority);
-        w.peers.authority.client = shared(&w);
+        w.peers.server_ca_record.client = shared(&w);
         w.host.tls.credentials.as_mut().unwrap().server_key = w.host.tls.request.clone().unwrap().key;
         assert_eq!(withdrawn(&w), None);
-        let all = w.authority.signed.clone();
-        w.authority.signed = CsrReplies::Said(vec![]);
+        let all = w.server_ca.signed.clone();
+        w.server_ca.signed = CsrReplies::Said(vec![]);
         assert_eq!(withdrawn(&w).as_deref(), Some("the server"));
         w.host.tls.credentials.as_mut().unwrap().server_key = "of another authority".to_owned();
         assert_eq!(withdrawn(&w).as_deref(), Some("the client \"client\""));
-        w.authority.signed = CsrReplies::Silent;
+        w.server_ca.signed = CsrReplies::Silent;
         assert_eq!(withdrawn(&w), None, "another authority, which has not answered anyone yet");
-        w.authority.signed = all;
+        w.server_ca.signed = all;
         assert_eq!(withdrawn(&w), None);
     }
 
@@ -415,12 +415,12 @@ mod tests {
         let refuse = |w: &mut World, bag: serde_json::Value| {
             let text = |(key, value): (&String, &serde_json::Value)| (key.clone(), value.to_string());
             let bag = bag.as_object().unwrap().iter().map(text).collect::<Databag>();
-            w.authority.refusals = crate::relations::csr::Refusals::read(&bag);
-            w.authority.signed = CsrReplies::read(&bag);
+            w.server_ca.refusals = crate::relations::csr::Refusals::read(&bag);
+            w.server_ca.signed = CsrReplies::read(&bag);
         };
         let mut w = fresh(Leadership::Follower);
         w.host.tls.credentials = None;
-        w.authority.answer = crate::world::AuthorityReply::Nothing;
+        w.server_ca.answer = crate::world::ServerCaReply::Nothing;
         while let Some(Next::Do(step)) = make_requests(&w) {
             perform(&mut w, &step);
         }

@@ -12,10 +12,10 @@ use crate::world::{Peer, World};
 
 /// The source that the options and the relations name; `None` without a provider.
 fn source(w: &World) -> Option<String> {
-    if w.authority.is_internal() {
+    if w.server_ca.is_internal() {
         return Some("internal".to_owned());
     }
-    w.authority.relation.as_ref().map(|(relation, _)| relation.tag())
+    w.server_ca.relation.as_ref().map(|(relation, _)| relation.tag())
 }
 
 /// Whether `certificate_authority` or a new provider has started a switch that this unit has not completed.
@@ -40,7 +40,7 @@ pub(crate) fn of(w: &World) -> Option<CaProgress> {
 fn rest_of_switch(w: &World) -> Option<CaProgress> {
     let own = w.host.tls.certificates.as_ref()?;
     let Some(remaining) = ca_rotation::final_cas(w) else {
-        let authority = w.authority.signer().to_owned();
+        let authority = w.server_ca.signer().to_owned();
         return Some(waiting(w, CaStep::Trust, CaWait::Certificate { authority }));
     };
     if ca_rotation::pending(w).is_some() {

@@ -38,7 +38,7 @@ fn is_replaced(w: &World, leftover: &Leftover) -> bool {
         LeftoverKind::RestartRules => w.host.server.drop_in.is_some(),
         LeftoverKind::Mount => w.host.disk.volume.unit.is_some(),
         LeftoverKind::Aliases => w.host.tls.shell_profile.is_some(),
-        LeftoverKind::Authority => w.host.tls.trusted.is_some() || w.authority.is_internal(),
+        LeftoverKind::Authority => w.host.tls.trusted.is_some() || w.server_ca.is_internal(),
     }
 }
 

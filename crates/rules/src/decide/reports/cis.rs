@@ -144,7 +144,7 @@ fn trusts_only_its_own(w: &World) -> Outcome {
     let ports = &w.host.tls.port_trust;
     let trusts_server_ca =
         ports.admits(&Anchor::ServerCaForClients) || ports.admits(&Anchor::ServerCaForMembers);
-    if trusts_server_ca && !w.authority.is_internal() {
+    if trusts_server_ca && !w.server_ca.is_internal() {
         let note = "etcd trusts the related certificate provider, which may also sign certificates for other \
             applications; set client_authority=own";
         return Outcome::Warn(note.to_owned());

@@ -18,10 +18,10 @@ use crate::world::World;
 /// this unit.
 pub(crate) fn sync_trust_store(w: &World) -> Option<Next> {
     let ca = &w.host.tls.credentials.as_ref()?.ca;
-    if w.authority.is_internal() {
+    if w.server_ca.is_internal() {
         return w.host.tls.trusted.as_ref().and_then(|_| Next::unless_failed(w, Step::DistrustAuthority));
     }
-    let own = w.peers.authority.certificate.as_ref().and_then(|pem| Bundle::parse(pem).ok());
+    let own = w.peers.server_ca_record.certificate.as_ref().and_then(|pem| Bundle::parse(pem).ok());
     let related = own.and_then(|own| Some(Bundle::parse(ca).ok()?.without(&own).to_pem()));
     let ca = Some(related.unwrap_or_else(|| ca.clone()))
         .filter(|ca| !ca.is_empty() && w.host.tls.trusted.as_ref() != Some(ca))?;

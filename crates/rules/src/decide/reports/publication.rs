@@ -80,13 +80,13 @@ pub fn publication(w: &World, token: &str) -> Publication {
 
 /// In both protocols, until the authority has shown that it understands the newer one.
 fn certificate_request(w: &World) -> Option<(RelationId, Changes)> {
-    let (relation, _) = w.authority.relation.clone().filter(|_| !w.authority.is_internal())?;
+    let (relation, _) = w.server_ca.relation.clone().filter(|_| !w.server_ca.is_internal())?;
     // An authority may revoke the certificate in use when it signs the next one.
     if w.is_outdated() && w.host.tls.credentials.is_some() {
         return None;
     }
     let older = created_pairs::requests(w)?;
-    let older: Changes = match &w.authority.signed {
+    let older: Changes = match &w.server_ca.signed {
         CsrReplies::Silent => older,
         // An authority that understands requests must not create keys.
         CsrReplies::Said(_) => older.into_keys().map(|key| (key, None)).collect(),
@@ -95,7 +95,7 @@ fn certificate_request(w: &World) -> Option<(RelationId, Changes)> {
     };
     let newer = csr::write(related_authority::requests(w));
     let wanted = older.into_iter().chain([newer]).collect();
-    Some((relation, changes(&w.authority.published, &wanted)))
+    Some((relation, changes(&w.server_ca.published, &wanted)))
 }
 
 /// During a port change clients use both the old and the new one.

@@ -268,7 +268,7 @@ mod tests {
     fn a_dead_member_is_reported_before_a_mistake() {
         let mut w = settled(0, &three());
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
-        w.authority.relation = None;
+        w.server_ca.relation = None;
         let told = |w: &World| done(crate::decide::next(w)).to_string();
         let sick = "blocked UnHealthy with 3 known peers: etcd/2 (10.0.0.3) unreachable; ";
         assert!(told(&w).starts_with(sick) && told(&w).contains("; Missing relation to "), "{}", told(&w));

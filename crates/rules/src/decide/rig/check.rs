@@ -190,9 +190,9 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::RemoveSnapRevisions(numbers) => data::check_removed_revisions(w, numbers),
         Step::PutAway(paths) => data::check_put_away(w, paths),
         Step::DistrustAuthority => {
-            demand(w.event.is_leaving() || w.authority.is_internal(), "this unit still needs its authority")
+            demand(w.event.is_leaving() || w.server_ca.is_internal(), "this unit still needs its authority")
         }
-        Step::WriteTrusted { authorities, restart } => access::check_trusted(w, authorities, *restart),
+        Step::WriteTrusted { cas, restart } => access::check_trusted(w, cas, *restart),
         Step::WritePortTrust(change) => access::check_port_trust(w, change),
         Step::ResetConnections { epoch } => access::check_reset(w, *epoch),
         Step::ChangeUsers(changes) => access::check_users(w, &changes.concat()),

@@ -46,8 +46,8 @@ impl std::ops::DerefMut for World {
 }
 
 /// A related authority that has not answered yet.
-fn easyrsa() -> Authority {
-    Authority {
+fn easyrsa() -> ServerCa {
+    ServerCa {
         kind: CertificateAuthority::Relation,
         relation: Some(("certificates:1".parse().unwrap(), "easyrsa".into())),
         has_units: true,
@@ -57,7 +57,7 @@ fn easyrsa() -> Authority {
         signed: CsrReplies::Silent,
         refusals: Refusals::default(),
         clients: BTreeMap::new(),
-        answer: AuthorityReply::Nothing,
+        answer: ServerCaReply::Nothing,
     }
 }
 
@@ -92,7 +92,7 @@ pub fn first_hook(number: u32) -> World {
     };
     World {
         juju,
-        authority: easyrsa(),
+        server_ca: easyrsa(),
         storage: None,
         host: bare_machine(&unit),
         etcd: Etcd {
@@ -263,7 +263,7 @@ pub fn ready(number: u32) -> World {
     });
     set_lifetime(&mut w, Role::Server, 0..300 * 86_400);
     w.host.tls.trusted = Some(credentials().ca);
-    w.authority.answer = AuthorityReply::Usable(credentials());
+    w.server_ca.answer = ServerCaReply::Usable(credentials());
     w
 }
 

@@ -40,7 +40,7 @@ pub(crate) fn client_bind(w: &World) -> Option<String> {
 pub(crate) fn awaited_certificate(w: &World) -> Option<Reason> {
     let all = [&w.addresses.peer, &w.addresses.client];
     let address = all.into_iter().find(|address| awaits_certificate(w, address))?.as_ref()?;
-    let authority = w.authority.signer();
+    let authority = w.server_ca.signer();
     Some(CertificateReason::NewAddress { authority: authority.to_owned(), address: address.clone() }.into())
 }
 
@@ -88,7 +88,7 @@ mod tests {
     use crate::decide::{Next, next};
     use crate::relations::certificates::Request;
     use crate::step::{Step, StepKind};
-    use crate::world::{Addresses, AuthorityReply, ConfigFile, Membership};
+    use crate::world::{Addresses, ConfigFile, Membership, ServerCaReply};
 
     const MOVED: &str = "10.0.7.7";
 
@@ -99,9 +99,8 @@ mod tests {
         w.addresses.all = [MOVED.to_owned()].into();
         (w.addresses.peer, w.addresses.client) = (address.clone(), address.clone());
         (w.addresses.peer_bind, w.addresses.client_bind) = (address.clone(), address);
-        w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
-        w.authority.answer =
-            AuthorityReply::Refused(format!("server certificate: it does not cover {MOVED}"));
+        w.server_ca.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
+        w.server_ca.answer = ServerCaReply::Refused(format!("server certificate: it does not cover {MOVED}"));
         // The request in the newer protocol is a separate matter.
         w.attempts.failed.insert(StepKind::MakeRequest, "not here".to_owned());
         w
@@ -119,7 +118,7 @@ mod tests {
         assert!(request.1["sans"].as_ref().unwrap().contains(MOVED), "{request:?}");
         let published = Databag::from_iter(request.1.clone().into_iter().filter_map(|(k, v)| Some((k, v?))));
         let asked_before =
-            World { authority: crate::world::Authority { published, ..w.authority.clone() }, ..w };
+            World { server_ca: crate::world::ServerCa { published, ..w.server_ca.clone() }, ..w };
         let refused =
             "blocked Certificate from easyrsa cannot be used: server certificate: it does not cover ";
         assert_eq!(
@@ -133,7 +132,7 @@ mod tests {
         let mut w = moved();
         let certificates = w.host.tls.certificates.as_mut().unwrap();
         certificates.addresses.insert(MOVED.parse().unwrap());
-        w.authority.answer = AuthorityReply::Usable(w.host.tls.credentials.clone().unwrap());
+        w.server_ca.answer = ServerCaReply::Usable(w.host.tls.credentials.clone().unwrap());
         let Next::Do(Step::WriteConfig { settings, restart: true, .. }) = next(&w) else {
             panic!("{:?}", next(&w))
         };
@@ -176,7 +175,7 @@ mod tests {
         w.options.as_mut().unwrap().bind_to_all_interfaces = false;
         let addresses = w.addresses.all.iter().filter_map(|address| address.parse().ok()).collect();
         w.host.tls.certificates.as_mut().unwrap().addresses = addresses;
-        w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
+        w.server_ca.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
     }
 
     #[test]
@@ -215,8 +214,8 @@ mod tests {
         }
         // Unreadable options or addresses withdraw nothing.
         let (_, asked) = told.iter().find(|(relation, _)| relation.endpoint() == "certificates").unwrap();
-        w.authority.published = asked.iter().filter_map(|(k, v)| Some((k.clone(), v.clone()?))).collect();
-        w.authority.request = None;
+        w.server_ca.published = asked.iter().filter_map(|(k, v)| Some((k.clone(), v.clone()?))).collect();
+        w.server_ca.request = None;
         let told = publication::publication(&w, "token").unit;
         assert!(!told.iter().any(|(relation, _)| relation.endpoint() == "certificates"), "{told:?}");
     }

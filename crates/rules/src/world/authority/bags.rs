@@ -9,7 +9,7 @@ use crate::world::{Reading, Related, Unread};
 
 /// The relation to the certificate authority.
 #[derive(Debug, Clone, Default)]
-pub struct AuthorityBags {
+pub struct ServerCaBags {
     /// Its id and the application behind it.
     pub relation: Option<(RelationId, String)>,
     /// What this unit's databag on it currently contains.
@@ -22,21 +22,21 @@ pub struct AuthorityBags {
     pub refusals: Refusals,
 }
 
-impl AuthorityBags {
+impl ServerCaBags {
     /// Takes the authority out of `related`. If its relation cannot be read, nothing is known about it and nothing
     /// is written to it.
-    pub fn take(related: &mut Vec<Related>, unread: &[Unread], unit: &UnitName) -> AuthorityBags {
+    pub fn take(related: &mut Vec<Related>, unread: &[Unread], unit: &UnitName) -> ServerCaBags {
         const UNNAMED: &str = "the certificate authority";
         let Some(one) = related.extract_if(.., |one| one.endpoint == Endpoint::Certificates).next() else {
             let unread = unread.iter().find(|one| one.endpoint() == Some(Endpoint::Certificates));
-            return unread.map_or_else(AuthorityBags::default, |one| AuthorityBags {
+            return unread.map_or_else(ServerCaBags::default, |one| ServerCaBags {
                 relation: Some((one.relation.clone(), UNNAMED.to_owned())),
                 signed: CsrReplies::Unreadable(one.why.clone()),
-                ..AuthorityBags::default()
+                ..ServerCaBags::default()
             });
         };
         let application = if one.application.is_empty() { UNNAMED.to_owned() } else { one.application };
-        AuthorityBags {
+        ServerCaBags {
             relation: Some((one.relation, application)),
             published: one.published,
             answers: LegacyReply::read_all(unit, &one.said),

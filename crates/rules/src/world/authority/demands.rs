@@ -3,7 +3,7 @@
 use etcd_charm_ports::tls::{self, Bundle, Certificate};
 
 use super::uses::trusting_ports;
-use super::{AuthorityFacts, AuthorityReply};
+use super::{ServerCaFacts, ServerCaReply};
 use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::port_trust::Anchor;
 use crate::world::{Credentials, Host, InstalledCertificates};
@@ -22,7 +22,7 @@ pub(super) struct Demands<'a> {
 
 impl<'a> Demands<'a> {
     pub fn new(
-        facts: &AuthorityFacts<'_>,
+        facts: &ServerCaFacts<'_>,
         host: &Host,
         request: Option<&'a Request>,
         now_s: u64,
@@ -43,21 +43,21 @@ impl<'a> Demands<'a> {
         answer.server.is_some() && (answer.client.is_some() || !self.needs_client)
     }
 
-    pub fn check(&self, answer: &LegacyReply) -> AuthorityReply {
+    pub fn check(&self, answer: &LegacyReply) -> ServerCaReply {
         // The other parts are the same for all units.
-        let Some(server) = answer.server.clone() else { return AuthorityReply::Nothing };
-        let Some(ca) = answer.ca.clone() else { return AuthorityReply::Incomplete("the CA certificate") };
+        let Some(server) = answer.server.clone() else { return ServerCaReply::Nothing };
+        let Some(ca) = answer.ca.clone() else { return ServerCaReply::Incomplete("the CA certificate") };
         if !self.is_complete(answer) {
-            return AuthorityReply::Incomplete("the client certificate");
+            return ServerCaReply::Incomplete("the client certificate");
         }
         if let Some(why) = self.why_not_server(&server, &ca) {
-            return AuthorityReply::Refused(format!("server certificate: {why}"));
+            return ServerCaReply::Refused(format!("server certificate: {why}"));
         }
         let shared = if self.needs_client { answer.client.clone() } else { None };
         if let Some(why) = shared.as_ref().and_then(|pair| self.why_not_client(pair, &ca)) {
-            return AuthorityReply::Refused(format!("client certificate: {why}"));
+            return ServerCaReply::Refused(format!("client certificate: {why}"));
         }
-        AuthorityReply::Usable(Credentials {
+        ServerCaReply::Usable(Credentials {
             ca,
             server_certificate: server.certificate,
             server_key: server.key,

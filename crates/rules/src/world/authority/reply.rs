@@ -8,31 +8,31 @@ use etcd_charm_ports::tls::{self, Bundle};
 use super::demands::Demands;
 use super::retired_keys::is_outdated_offer;
 use crate::options::CertificateAuthority;
-use crate::relations::authority::{AuthorityRecord, Client, Draft};
+use crate::relations::authority::{Client, Draft, ServerCaRecord};
 use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::csr::CsrReplies;
 use crate::world::shared_client::SharedClient;
 use crate::world::{
-    Authority, AuthorityBags, AuthorityReply, Credentials, Host, InstalledCertificates, JujuFacts,
-    Leadership, Peers, Reading,
+    Credentials, Host, InstalledCertificates, JujuFacts, Leadership, Peers, Reading, ServerCa, ServerCaBags,
+    ServerCaReply,
 };
 
 /// What Juju has said that bears on this unit's certificates.
 #[derive(Debug, Clone, Copy)]
-pub struct AuthorityFacts<'a> {
+pub struct ServerCaFacts<'a> {
     /// The options, the peers and the leadership.
     pub juju: &'a JujuFacts,
     /// The relation to the authority.
-    pub bags: &'a AuthorityBags,
+    pub bags: &'a ServerCaBags,
     /// The names that this unit wants to request, as far as its bindings and the options say.
     pub request: Option<&'a Request>,
     /// Where clients outside the cloud reach it.
     pub public_address: &'a Reading<Option<String>>,
 }
 
-impl Authority {
+impl ServerCa {
     /// The authority as this unit sees it now, including the unit's own files.
-    pub fn new(facts: &AuthorityFacts<'_>, host: &Host, now_s: u64) -> Authority {
+    pub fn new(facts: &ServerCaFacts<'_>, host: &Host, now_s: u64) -> ServerCa {
         let related = facts.bags;
         let request = facts
             .request
@@ -40,12 +40,14 @@ impl Authority {
             .map(|own| with_other_names(own, facts.public_address, &facts.juju.peers, host));
         let kind = match &facts.juju.options {
             Ok(options) => options.certificate_authority,
-            Err(_) => {
-                in_use(&facts.juju.peers.authority, host.tls.credentials.as_ref(), related.relation.is_some())
-            }
+            Err(_) => in_use(
+                &facts.juju.peers.server_ca_record,
+                host.tls.credentials.as_ref(),
+                related.relation.is_some(),
+            ),
         };
         let leads = facts.juju.leadership == Leadership::Leader;
-        let shared = facts.juju.peers.authority.client.as_ref();
+        let shared = facts.juju.peers.server_ca_record.client.as_ref();
         let all: Vec<_> = related.answers.iter().map(|one| with_newest_client(one, shared, leads)).collect();
         let demands = Demands::new(facts, host, request.as_ref(), now_s);
         let mut older = older_answer(&all, &demands);
@@ -53,19 +55,19 @@ impl Authority {
         let created = older.clone();
         older.server.take_if(|pair| is_outdated_offer(pair, &facts.juju.peers, host));
         let checked = |answer| match demands.check(&answer) {
-            usable @ AuthorityReply::Usable(_) => usable,
-            other => demands.usable_part(&answer, host).map_or(other, AuthorityReply::Usable),
+            usable @ ServerCaReply::Usable(_) => usable,
+            other => demands.usable_part(&answer, host).map_or(other, ServerCaReply::Usable),
         };
         let answer = match (kind, &related.signed) {
             (CertificateAuthority::Internal, _) => checked(internal_answer(facts, host, now_s)),
             (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => {
-                AuthorityReply::Refused(why.clone())
+                ServerCaReply::Refused(why.clone())
             }
             (CertificateAuthority::Relation, signed) => {
                 checked(related_answer(signed, older, facts, host, &demands))
             }
         };
-        Authority {
+        ServerCa {
             kind,
             relation: related.relation.clone(),
             // The last answer combines those of its units.
@@ -100,7 +102,7 @@ fn with_other_names(
 /// Which authority keeps signing if the options are invalid: invalid options change nothing. The
 /// internal CA remains in its record after it was replaced by a related one.
 fn in_use(
-    record: &AuthorityRecord,
+    record: &ServerCaRecord,
     credentials: Option<&Credentials>,
     is_related: bool,
 ) -> CertificateAuthority {
@@ -115,15 +117,21 @@ fn in_use(
 fn related_answer(
     signed: &CsrReplies,
     older: LegacyReply,
-    facts: &AuthorityFacts<'_>,
+    facts: &ServerCaFacts<'_>,
     host: &Host,
     demands: &Demands<'_>,
 ) -> LegacyReply {
     let own = host.tls.request.as_ref();
     let server = own.and_then(|own| Some((own, signed.to(&own.request)?)));
     let leads = facts.juju.leadership == Leadership::Leader;
-    let client =
-        SharedClient::new(&Client::Shared, &facts.juju.peers.authority, own, signed, leads, demands.now_s);
+    let client = SharedClient::new(
+        &Client::Shared,
+        &facts.juju.peers.server_ca_record,
+        own,
+        signed,
+        leads,
+        demands.now_s,
+    );
     let client = if demands.needs_client { client.pair() } else { None };
     let newer = LegacyReply {
         ca: with_issuer(server.map(|(_, signed)| signed.ca.clone()), client.as_ref(), &signed.cas()),
@@ -169,7 +177,7 @@ fn older_answer(all: &[LegacyReply], demands: &Demands<'_>) -> LegacyReply {
         return together.clone();
     }
     let lasts_s = |answer: &LegacyReply| {
-        let AuthorityReply::Usable(found) = demands.check(answer) else { return None };
+        let ServerCaReply::Usable(found) = demands.check(answer) else { return None };
         let server_s = tls::Certificate::leaf(&found.server_certificate)?.not_after_s;
         Some((InstalledCertificates::of(&found)?.not_after_s, server_s))
     };
@@ -184,10 +192,10 @@ fn older_answer(all: &[LegacyReply], demands: &Demands<'_>) -> LegacyReply {
 }
 
 /// What the internal CA has signed for this unit's key.
-fn internal_answer(facts: &AuthorityFacts<'_>, host: &Host, now_s: u64) -> LegacyReply {
+fn internal_answer(facts: &ServerCaFacts<'_>, host: &Host, now_s: u64) -> LegacyReply {
     let draft: Option<&Draft> =
         host.tls.draft.as_ref().filter(|_| facts.juju.leadership == Leadership::Leader);
-    let record = facts.juju.peers.authority.with(draft, now_s);
+    let record = facts.juju.peers.server_ca_record.with(draft, now_s);
     let server = host.tls.request.as_ref().and_then(|own| {
         let signed_here = own.certificate.as_ref().filter(|pem| record.has_signed(pem, &own.request));
         let certificate =
@@ -253,7 +261,7 @@ mod tests {
         let own = Authority::create("own", validity).unwrap();
         let related = Authority::create("related", validity).unwrap();
         let record =
-            AuthorityRecord { certificate: Some(own.certificate_pem.clone()), ..AuthorityRecord::default() };
+            ServerCaRecord { certificate: Some(own.certificate_pem.clone()), ..ServerCaRecord::default() };
         let kind = |credentials: Option<&Credentials>, is_related| in_use(&record, credentials, is_related);
         assert_eq!(kind(Some(&signed_by(&own)), true), CertificateAuthority::Internal);
         assert_eq!(
@@ -263,7 +271,7 @@ mod tests {
         );
         assert_eq!(kind(None, false), CertificateAuthority::Internal);
         assert_eq!(kind(None, true), CertificateAuthority::Relation);
-        let none = AuthorityRecord::default();
+        let none = ServerCaRecord::default();
         assert_eq!(in_use(&none, Some(&signed_by(&own)), false), CertificateAuthority::Relation);
     }
 

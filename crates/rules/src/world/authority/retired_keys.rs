@@ -31,7 +31,7 @@ fn has_current_internal_key(peers: &Peers, host: &Host) -> bool {
         .tls
         .credentials
         .as_ref()
-        .is_some_and(|own| peers.authority.is_issuer_of(&own.server_certificate));
+        .is_some_and(|own| peers.server_ca_record.is_issuer_of(&own.server_certificate));
     is_internal && host.server_certificate().is_some_and(|leaf| !host.is_retired(&leaf))
 }
 
@@ -48,8 +48,8 @@ impl World {
     pub fn rotates_server_key(&self) -> bool {
         let trusts_own_certificate =
             self.installed_version().is_some_and(|version| !version.has_gateway_certificate());
-        let can_ask_provider = self.authority.relation.is_some() && self.peers.access.has_own_clients;
-        self.authority.is_internal() || (trusts_own_certificate && can_ask_provider)
+        let can_ask_provider = self.server_ca.relation.is_some() && self.peers.access.has_own_clients;
+        self.server_ca.is_internal() || (trusts_own_certificate && can_ask_provider)
     }
 
     fn has_yet_to_act_on_rotation(&self) -> bool {
@@ -61,7 +61,7 @@ impl World {
 
     /// Whether this unit has to give up its server keys now.
     pub fn must_retire_keys(&self) -> bool {
-        let has_provider = !self.authority.is_internal() && self.authority.relation.is_some();
+        let has_provider = !self.server_ca.is_internal() && self.server_ca.relation.is_some();
         self.has_yet_to_act_on_rotation()
             || (has_provider && has_current_internal_key(&self.peers, &self.host))
     }
@@ -84,7 +84,7 @@ impl World {
             return before;
         }
         let offered =
-            self.authority.created.server.as_ref().and_then(|pair| Certificate::leaf(&pair.certificate));
+            self.server_ca.created.server.as_ref().and_then(|pair| Certificate::leaf(&pair.certificate));
         let certified = self.host.server_certificate().into_iter().chain(offered);
         let requested = self.host.tls.request.as_ref().and_then(|own| key_digest(&own.request));
         let rotation = match self.has_yet_to_act_on_rotation() {
@@ -94,7 +94,7 @@ impl World {
         Some(RetiredKeys {
             rotation,
             keys: certified.map(|leaf| certified_key_digest(&leaf)).chain(requested).collect(),
-            renewal_s: server_renewal_s(&self.authority.published),
+            renewal_s: server_renewal_s(&self.server_ca.published),
         })
     }
 }

@@ -4,7 +4,7 @@ use crate::decide::ca_change::packs_old_server_ca;
 use crate::decide::next;
 use crate::decide::rig::access::Cluster;
 use crate::decide::rig::worlds::done;
-use crate::world::AuthorityReply;
+use crate::world::ServerCaReply;
 
 impl Cluster {
     pub(super) fn status(&mut self, at: usize) -> String {
@@ -55,7 +55,7 @@ fn the_report_keeps_the_warnings_and_follows_a_blocked_status() {
         status.summary.unwrap(),
         "Changing the CA: CA rotation, step 2 of 3: clients have until 2033-05-18 03:53:20 UTC to reload (+1 more)"
     );
-    w.authority.relation = None;
+    w.server_ca.relation = None;
     let status = done(next(&w)).to_string();
     assert!(
         status.starts_with("blocked Missing relation") && status.contains("CA rotation, step 2"),
@@ -74,7 +74,7 @@ fn named_clients_get_the_delay_only_in_a_requested_change_of_the_server_ca() {
         let before = server(&mut cluster);
         cluster.change_server_ca();
         for unit in cluster.units.iter_mut().filter(|_| is_requested) {
-            unit.world.authority.relation = Some(("certificates:9".parse().unwrap(), "vault".to_owned()));
+            unit.world.server_ca.relation = Some(("certificates:9".parse().unwrap(), "vault".to_owned()));
         }
         cluster.wait(0);
         cluster.wait(580);
@@ -89,9 +89,9 @@ fn named_clients_get_the_delay_only_in_a_requested_change_of_the_server_ca() {
 #[test]
 fn only_a_new_provider_that_has_not_answered_keeps_the_unit_waiting() {
     let mut w = Cluster::own(3).world(1).clone();
-    w.authority.answer = AuthorityReply::Nothing;
+    w.server_ca.answer = ServerCaReply::Nothing;
     assert_eq!(done(next(&w)).to_string(), "active Healthy with 3 known peers");
-    w.authority.relation = Some(("certificates:9".parse().unwrap(), "vault".to_owned()));
+    w.server_ca.relation = Some(("certificates:9".parse().unwrap(), "vault".to_owned()));
     let waits = "waiting Changing the CA: step 1 of 3: waiting for a certificate from vault";
     assert_eq!(done(next(&w)).to_string(), waits);
 }

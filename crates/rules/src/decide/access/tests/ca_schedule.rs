@@ -45,9 +45,9 @@ fn the_shared_pair_works_until_the_printed_time_which_is_announced_months_ahead(
 fn a_persons_pair_outlasts_the_client_ca_but_its_archive_ends_with_the_internal_ca() {
     let mut w = Cluster::own(1).world(0).clone();
     let internal = issuing::server_ca("etcd", w.now_s).unwrap().certificate;
-    w.authority.kind = CertificateAuthority::Internal;
+    w.server_ca.kind = CertificateAuthority::Internal;
     w.host.tls.certificates.as_mut().unwrap().trusted = Bundle::parse(&internal).unwrap();
-    w.peers.authority.certificate = Some(internal);
+    w.peers.server_ca_record.certificate = Some(internal);
     w.now_s += 2420 * DAY_S;
     let both = "the client CA will be rotated on 2040-01-05, and the server CA will be rotated on 2040-01-15";
     assert_eq!(note(&w).unwrap().to_string().split(':').next(), Some(both));
@@ -57,7 +57,10 @@ fn a_persons_pair_outlasts_the_client_ca_but_its_archive_ends_with_the_internal_
     assert_eq!(admitted_until(&w, &Certificate::leaf(&pem).unwrap(), Holder::Person).at_s, until_s);
     let end = packed_until(&w, &pem, Holder::Person).unwrap();
     assert_eq!(end.cause, Cause::ServerCaChange);
-    assert!(!w.peers.authority.wants_authority(end.at_s - 1) && w.peers.authority.wants_authority(end.at_s));
+    assert!(
+        !w.peers.server_ca_record.wants_authority(end.at_s - 1)
+            && w.peers.server_ca_record.wants_authority(end.at_s)
+    );
 }
 
 #[test]

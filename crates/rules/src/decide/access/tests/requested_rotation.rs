@@ -64,7 +64,7 @@ fn the_plan_says_which_keys_keep_their_access() {
     let closed = plan(&w).unwrap();
     assert_eq!(closed.remaining_access, None);
     assert!(closed.replaces_server_keys && closed.replaces_shared && closed.new_certificates.contains("k8s"));
-    w.authority.relation = None;
+    w.server_ca.relation = None;
     assert_eq!(plan(&w).unwrap().remaining_access, Some(RemainingAccess::ServerKeys));
 }
 
@@ -96,7 +96,7 @@ fn a_silent_provider_delays_only_the_server_keys() {
 fn a_rotation_ends_when_the_provider_is_removed() {
     let mut cluster = with_silent_provider();
     cluster.theft.server_certificates.clear();
-    cluster.units.iter_mut().for_each(|unit| unit.world.authority.relation = None);
+    cluster.units.iter_mut().for_each(|unit| unit.world.server_ca.relation = None);
     cluster.wait(0);
     assert!(cluster.status(1).starts_with("blocked Missing relation to certificate authority."));
 }

@@ -25,7 +25,7 @@ fn of_other() -> Credentials {
 #[test]
 fn a_member_that_publishes_nothing_stops_the_change() {
     let mut w = settled(0, &three());
-    w.authority.answer = AuthorityReply::Usable(of_other());
+    w.server_ca.answer = ServerCaReply::Usable(of_other());
     w.host.tls.certificates.as_mut().unwrap().trusted = authority().union(&other()).sorted();
     let etcd2 = "etcd/2".parse().unwrap();
     for (unit, peer) in &mut w.peers.units {
@@ -45,7 +45,7 @@ fn a_member_that_publishes_nothing_stops_the_change() {
 #[test]
 fn a_unit_that_cannot_write_its_files_says_so() {
     let mut w = settled(0, &three());
-    w.authority.answer = AuthorityReply::Usable(of_other());
+    w.server_ca.answer = ServerCaReply::Usable(of_other());
     assert!(matches!(rotate(&w), Some(Next::Do(Step::WriteTrusted { .. }))));
     w.attempts.failed.insert(StepKind::WriteTrusted, "no space left on device".into());
     let told = "waiting Writing the trusted certificate authorities: no space left on device";
@@ -55,7 +55,7 @@ fn a_unit_that_cannot_write_its_files_says_so() {
 #[test]
 fn a_member_with_an_expired_certificate_switches_at_once() {
     let mut w = settled(0, &three());
-    w.authority.answer = AuthorityReply::Usable(of_other());
+    w.server_ca.answer = ServerCaReply::Usable(of_other());
     w.host.tls.certificates.as_mut().unwrap().not_after_s = w.now_s - 1;
     assert_eq!(rotate(&w), Some(Next::Do(Step::StopService)));
     w.host.server.service = Service::Stopped;
@@ -88,7 +88,7 @@ fn members_stop_one_after_the_other_if_only_the_clients_certificate_has_expired(
     let mut w = settled(1, &three());
     w.etcd.membership = Membership::Unconfirmed { cause: "bad certificate".into(), last_known: vec![] };
     install(&mut w, &old, &before);
-    w.authority.answer = AuthorityReply::Usable(new.clone());
+    w.server_ca.answer = ServerCaReply::Usable(new.clone());
     assert_eq!(rotate(&w), None);
     let told = "Changing the CA: step 1 of 3: waiting until etcd/0 trusts the new CA";
     assert_eq!(awaited(&w).unwrap().to_string(), told);
@@ -115,7 +115,7 @@ fn a_member_whose_ca_is_not_valid_switches_at_once() {
         w.etcd.membership = Membership::Unconfirmed { cause: "bad certificate".into(), last_known: vec![] };
         install(&mut w, &old, &Bundle::parse(&old.ca).unwrap());
         assert!(w.host.tls.certificates.as_ref().unwrap().not_after_s > w.now_s);
-        w.authority.answer = AuthorityReply::Usable(new);
+        w.server_ca.answer = ServerCaReply::Usable(new);
         assert_eq!(rotate(&w), Some(Next::Do(Step::StopService)));
     }
 }
@@ -152,7 +152,7 @@ fn half_written_files_are_completed_without_a_quorum() {
     let both = [&old, &new].map(|files| Bundle::parse(&files.ca).unwrap());
     let both = both[0].union(&both[1]).sorted();
     let mut w = settled(0, &three());
-    w.authority.answer = AuthorityReply::Usable(new.clone());
+    w.server_ca.answer = ServerCaReply::Usable(new.clone());
     w.etcd.membership = Membership::Unconfirmed { cause: "wrong key".into(), last_known: vec![] };
     let trust = UnitTrust { trusted: Some(both.clone()), needed: Some(both.clone()), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = trust.clone());
@@ -175,7 +175,7 @@ fn the_old_ca_stays_trusted_while_a_units_databag_cannot_be_read() {
     let both = before.union(&after).sorted();
     let mut w = settled(0, &three());
     install(&mut w, &new, &both);
-    w.authority.answer = AuthorityReply::Usable(new);
+    w.server_ca.answer = ServerCaReply::Usable(new);
     let told = UnitTrust { trusted: Some(both), needed: Some(after.clone()), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = told.clone());
     assert_eq!(rotate(&w), trust(&w, &after));
@@ -193,7 +193,7 @@ fn a_new_ca_that_comes_together_with_the_old_one_is_still_new() {
     let [before, after] = [&old, &new].map(|files| Bundle::parse(&files.ca).unwrap());
     let both = before.union(&after).sorted();
     let mut w = settled(0, &three());
-    w.authority.answer = AuthorityReply::Usable(Credentials { ca: both.to_pem(), ..new.clone() });
+    w.server_ca.answer = ServerCaReply::Usable(Credentials { ca: both.to_pem(), ..new.clone() });
     install(&mut w, &old, &both);
     let trust = UnitTrust { trusted: Some(before.clone()), needed: Some(before), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = trust.clone());

@@ -46,7 +46,7 @@ fn trusting_both(own: u32, members: usize) -> (World, Credentials, Bundle) {
     w.host.software.store_check = Some(StoreCheck { at_s: w.now_s, channel: None, offer: None });
     install(&mut w, &old, &before);
     publish(&mut w);
-    w.authority.answer = AuthorityReply::Usable(new.clone());
+    w.server_ca.answer = ServerCaReply::Usable(new.clone());
     install(&mut w, &old, &both);
     others(&mut w, &both, &both);
     (w, new, both)
@@ -55,11 +55,11 @@ fn trusting_both(own: u32, members: usize) -> (World, Credentials, Bundle) {
 /// Runs a hook every half minute until the rules have a step; returns it, and after how many seconds.
 fn first_step(w: &mut World) -> (Option<Next>, u64) {
     let begin_s = w.now_s;
-    while next(w).is_none() && w.now_s < begin_s + 10 * DELAY_S {
+    while rotate(w).is_none() && w.now_s < begin_s + 10 * DELAY_S {
         publish(w);
         w.now_s += 30;
     }
-    (next(w), w.now_s - begin_s)
+    (rotate(w), w.now_s - begin_s)
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_client_whose_relation_cannot_be_read_is_waited_for_unless_the_delay_is_zero
     w.unread = vec![Unread { relation: "db:8".parse().unwrap(), why: "permission denied".into() }];
     assert_eq!(first_step(&mut w).0, None);
     w.options.as_mut().unwrap().ca_change_delay_s = 0;
-    assert_eq!(next(&w), write(&new, &both));
+    assert_eq!(rotate(&w), write(&new, &both));
 }
 
 #[test]
@@ -123,15 +123,15 @@ fn the_time_begins_when_the_last_unit_has_told_its_clients() {
 fn even_without_a_delay_clients_are_told_in_an_earlier_hook() {
     let (mut w, new, both) = trusting_both(0, 1);
     w.options.as_mut().unwrap().ca_change_delay_s = 0;
-    assert_eq!(next(&w), None);
+    assert_eq!(rotate(&w), None);
     let mut without_clients = w.clone();
     publish(&mut w);
-    assert_eq!(next(&w), write(&new, &both));
+    assert_eq!(rotate(&w), write(&new, &both));
     w.options.as_mut().unwrap().ca_change_delay_s = 10;
-    assert!(matches!(next(&w), Some(Next::Wait(Waiting::Clients(_)))), "too short for another hook");
+    assert!(matches!(rotate(&w), Some(Next::Wait(Waiting::Clients(_)))), "too short for another hook");
     without_clients.related.clear();
     without_clients.options.as_mut().unwrap().ca_change_delay_s = DELAY_S;
-    assert_eq!(next(&without_clients), write(&new, &both));
+    assert_eq!(rotate(&without_clients), write(&new, &both));
 }
 
 /// No hook follows on a single unit.
@@ -143,11 +143,11 @@ fn without_a_delay_only_related_applications_need_an_earlier_hook() {
     w.peers.access.grants.insert("alice".into(), alice);
     w.peers.own.insert(SOURCE.into(), "internal".into());
     let related = std::mem::take(&mut w.juju.related);
-    assert_eq!(next(&w), None, "the named client gets the delay");
+    assert_eq!(rotate(&w), None, "the named client gets the delay");
     w.options.as_mut().unwrap().ca_change_delay_s = 0;
-    assert_eq!(next(&w), write(&new, &both));
+    assert_eq!(rotate(&w), write(&new, &both));
     w.related = related;
-    assert_eq!(next(&w), None);
+    assert_eq!(rotate(&w), None);
 }
 
 #[test]

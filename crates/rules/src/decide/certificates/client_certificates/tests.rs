@@ -48,15 +48,15 @@ fn use_it(w: &mut World, authority: &Authority) -> Pair {
 fn world(kind: CertificateAuthority, authority: &Authority) -> (World, Pair) {
     let mut w = settled(0, &three());
     w.leadership = Leadership::Leader;
-    w.authority.kind = kind;
+    w.server_ca.kind = kind;
     w.related = vec![consumer("db:7")];
     let shared = use_it(&mut w, authority);
-    w.authority.answer = AuthorityReply::Usable(w.host.tls.credentials.clone().unwrap());
+    w.server_ca.answer = ServerCaReply::Usable(w.host.tls.credentials.clone().unwrap());
     (w, shared)
 }
 
 fn record(w: &mut World, pair: &Pair) {
-    w.peers.authority.consumers.insert("db-7".to_owned(), pair.clone());
+    w.peers.server_ca_record.consumers.insert("db-7".to_owned(), pair.clone());
 }
 
 fn publish(w: &mut World, pair: &Pair) {
@@ -73,7 +73,7 @@ fn given(w: &World) -> Option<Pair> {
 fn with_the_applications_own_authority_each_client_waits_for_its_certificate() {
     let internal = authority();
     let (mut w, _) = world(CertificateAuthority::Internal, &internal);
-    w.peers.authority.certificate = Some(internal.certificate_pem.clone());
+    w.peers.server_ca_record.certificate = Some(internal.certificate_pem.clone());
     assert_eq!(given(&w), None, "the leader has not signed yet");
     let own = pair_of(&internal, "client-db-7");
     record(&mut w, &own);
@@ -106,7 +106,7 @@ fn during_a_change_of_the_authority_clients_keep_a_trusted_certificate() {
         publish(&mut w, &own);
         let next = pair_of(&new, "client-db-7");
         record(&mut w, &next);
-        w.peers.authority.certificate = Some(new.certificate_pem.clone());
+        w.peers.server_ca_record.certificate = Some(new.certificate_pem.clone());
         assert_eq!(given(&w), Some(own.clone()), "members may not trust the new one yet");
         w.related[0].published.clear();
         assert_eq!(given(&w), Some(shared), "a new consumer does not wait for the rotation");
@@ -122,16 +122,16 @@ fn prometheus_gets_no_certificate_from_the_server_ca() {
     let (mut w, _) = world(CertificateAuthority::Internal, &ca);
     w.related = vec![consumer("prometheus:7")];
     assert_eq!(w.client_names(), [].into());
-    w.peers.authority.consumers.insert("prometheus-7".to_owned(), pair_of(&ca, "client-prometheus-7"));
+    w.peers.server_ca_record.consumers.insert("prometheus-7".to_owned(), pair_of(&ca, "client-prometheus-7"));
     assert!(publication(&w, "t").unit.iter().all(|(id, _)| id.to_string() != "prometheus:7"));
 }
 
 /// An authority of the older protocol answers whoever has asked.
 fn says(w: &mut World, pair: &Pair) {
     let asked = ask_for_clients(&asks_for(w).into_iter().map(|name| (name, None)).collect());
-    w.authority.published =
+    w.server_ca.published =
         asked.into_iter().filter_map(|(key, text)| Some((key, text?))).collect::<Databag>();
-    w.authority.clients.insert("client-db-7".to_owned(), pair.clone());
+    w.server_ca.clients.insert("client-db-7".to_owned(), pair.clone());
 }
 
 fn shared_by(w: &World) -> Option<Pair> {
@@ -144,7 +144,7 @@ fn the_leader_requests_once_and_its_successor_keeps_valid_certificates() {
     let (mut w, _) = world(CertificateAuthority::Relation, &related);
     assert_eq!(asks_for(&w), BTreeSet::from(["client-db-7".to_owned()]));
     let (one, two) = (pair_of(&related, "client-db-7"), pair_of(&related, "client-db-7"));
-    w.authority.clients.insert("client-db-7".to_owned(), one.clone());
+    w.server_ca.clients.insert("client-db-7".to_owned(), one.clone());
     assert_eq!(shared_by(&w), None, "this unit did not request it");
     says(&mut w, &one);
     assert_eq!(shared_by(&w), Some(one.clone()));
@@ -155,7 +155,7 @@ fn the_leader_requests_once_and_its_successor_keeps_valid_certificates() {
     w.leadership = Leadership::Follower;
     assert!(to_share(&w).is_none() && asks_for(&w).is_empty(), "its answer is not in use");
     let (mut next, _) = world(CertificateAuthority::Relation, &related);
-    next.authority.answer = w.authority.answer.clone();
+    next.server_ca.answer = w.server_ca.answer.clone();
     record(&mut next, &one);
     assert!(asks_for(&next).is_empty());
     assert_eq!(shared_by(&next), Some(one));
@@ -169,23 +169,23 @@ fn a_client_certificate_is_dropped_with_its_relation_or_its_trust_but_never_in_d
     let (mut w, _) = world(CertificateAuthority::Relation, &old);
     let own = pair_of(&old, "client-db-7");
     record(&mut w, &own);
-    w.authority.answer = AuthorityReply::Refused("nonsense".to_owned());
+    w.server_ca.answer = ServerCaReply::Refused("nonsense".to_owned());
     assert_eq!(shared_by(&w), Some(own.clone()));
     let offered = credentials_of(&new, pair_of(&new, "client"));
-    w.authority.answer = AuthorityReply::Usable(offered);
+    w.server_ca.answer = ServerCaReply::Usable(offered);
     assert_eq!(shared_by(&w), Some(own.clone()), "it is in use");
     assert_eq!(asks_for(&w).len(), 1);
     let next = pair_of(&new, "client-db-7");
     says(&mut w, &next);
     assert_eq!(shared_by(&w), Some(next));
-    w.authority.clients.clear();
+    w.server_ca.clients.clear();
     use_it(&mut w, &new);
     assert_eq!(shared_by(&w), None, "no member trusts it");
-    w.peers.authority.client = Some(own.clone());
+    w.peers.server_ca_record.client = Some(own.clone());
     assert_eq!(to_share(&w).unwrap().client, None, "nor this shared one, signed by another authority");
-    w.authority.answer = AuthorityReply::Incomplete("the CA certificate");
+    w.server_ca.answer = ServerCaReply::Incomplete("the CA certificate");
     assert!(to_share(&w).unwrap().client.is_some());
-    w.authority.relation = None;
+    w.server_ca.relation = None;
     assert_eq!(shared_by(&w), Some(own));
     w.related.clear();
     assert_eq!(shared_by(&w), None);
@@ -196,8 +196,8 @@ fn a_client_certificate_is_dropped_with_its_relation_or_its_trust_but_never_in_d
 fn the_applications_own_authority_is_forgotten_once_no_unit_trusts_it() {
     let (internal, related) = (authority(), authority());
     let (mut w, _) = world(CertificateAuthority::Relation, &related);
-    w.peers.authority.certificate = Some(internal.certificate_pem.clone());
-    w.peers.authority.issued.insert("etcd_0".to_owned(), "PEM".to_owned());
+    w.peers.server_ca_record.certificate = Some(internal.certificate_pem.clone());
+    w.peers.server_ca_record.issued.insert("etcd_0".to_owned(), "PEM".to_owned());
     let left = Bundle::parse(&internal.certificate_pem).unwrap();
     let units: Vec<_> = w.peers.units.keys().cloned().collect();
     let is_kept = |w: &World| {
@@ -225,7 +225,7 @@ fn the_leader_runs_again_when_the_first_certificate_is_due() {
     record(&mut w, &pair_of(&related, "client-db-7"));
     let late_s = 1_999_999_940 + (9 * 86_400 + 60) / 6 * 5;
     assert_eq!(renewal_s(&w), Some(late_s), "its renewal is timed with the other created pairs");
-    w.authority.signed = CsrReplies::Said(vec![]);
+    w.server_ca.signed = CsrReplies::Said(vec![]);
     assert_eq!(renewal_s(&w), Some(1_999_999_940 + (9 * 86_400 + 60) / 3 * 2));
     w.leadership = Leadership::Follower;
     assert_eq!(renewal_s(&w), Some(late_s));
@@ -277,7 +277,7 @@ fn an_unreadable_relation_keeps_its_certificate_and_is_reported() {
     let internal = authority();
     for kind in [CertificateAuthority::Internal, CertificateAuthority::Relation] {
         let (mut w, _) = world(kind, &internal);
-        w.peers.authority.certificate = Some(internal.certificate_pem.clone());
+        w.peers.server_ca_record.certificate = Some(internal.certificate_pem.clone());
         record(&mut w, &pair_of(&internal, "client-db-7"));
         let shares = |w: &World| match kind {
             CertificateAuthority::Internal => internal_authority::to_issue(w).map(|issue| issue.record),
@@ -305,7 +305,7 @@ fn a_relation_of_the_earlier_charm_keeps_the_shared_certificate() {
     let signer = authority();
     for kind in [CertificateAuthority::Relation, CertificateAuthority::Internal] {
         let (mut w, shared) = world(kind, &signer);
-        w.peers.authority.certificate = Some(signer.certificate_pem.clone());
+        w.peers.server_ca_record.certificate = Some(signer.certificate_pem.clone());
         let own = pair_of(&signer, "client-db-7");
         record(&mut w, &own);
         publish(&mut w, &shared);

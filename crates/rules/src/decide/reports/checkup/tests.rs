@@ -15,7 +15,7 @@ use crate::state::healed::Healed;
 use crate::step::Step;
 use crate::world::backups::{BackupReport, BackupService, Figures, PrivateKeys};
 use crate::world::lifetimes::Role;
-use crate::world::{AuthorityReply, ConfigFile, Health, Membership, MonitorService, RestartDue};
+use crate::world::{ConfigFile, Health, Membership, MonitorService, RestartDue, ServerCaReply};
 
 struct Scene {
     w: World,
@@ -99,8 +99,8 @@ fn a_cluster_that_lacks_nothing_has_no_steps() {
 #[test]
 fn a_cluster_that_has_never_run_needs_its_ca_first() {
     let mut scene = Scene { w: ready(0), ..Scene::in_zones(&["a"]) };
-    scene.w.authority.relation = None;
-    scene.w.authority.answer = AuthorityReply::Nothing;
+    scene.w.server_ca.relation = None;
+    scene.w.server_ca.answer = ServerCaReply::Nothing;
     scene.w.host.tls.credentials = None;
     scene.w.host.tls.certificates = None;
     scene.measured.data = Verdict::Unknown("no member responds".into());

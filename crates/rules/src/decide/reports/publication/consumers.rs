@@ -85,7 +85,8 @@ fn client_data(w: &World, one: &Related) -> Option<ClientData> {
 /// For the application's databag on `etcd-client`.
 fn answers(w: &World, one: &Related) -> Option<Changes> {
     let access = &w.peers.access;
-    let secrets = |(wish, key)| Some((wish, access.grants.get::<String>(&key)?.answer.clone()?.secrets));
+    let secrets =
+        |(request, key)| Some((request, access.grants.get::<String>(&key)?.answer.clone()?.secrets));
     let granted: Vec<_> = requests::answerable(w, access, one)?.into_iter().filter_map(secrets).collect();
     let theirs = one.said_by_application.known()?;
     Some(etcd_client::publish(theirs, &granted, &client_urls(w, one)?, &oldest_version(w)?))

@@ -29,7 +29,7 @@ const SLOW_S: u64 = 25;
 /// This unit's databag on the peer relation.
 pub(super) fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, Changes)> {
     // For the internal CA.
-    let request = w.host.tls.request.as_ref().filter(|_| w.authority.is_internal());
+    let request = w.host.tls.request.as_ref().filter(|_| w.server_ca.is_internal());
     let request = (REQUEST.to_owned(), request.map(|own| own.request.clone()));
     let member = own_record(w).write(&w.own_record()).into_iter();
     let trust = ca_rotation::own(w).write().into_iter().chain(ca_rotation::clients_told(w, tells_clients));

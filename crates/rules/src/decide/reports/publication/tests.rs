@@ -65,7 +65,7 @@ fn consumers_do_not_get_learners() {
 fn the_older_request_is_withdrawn_once_the_newer_one_is_understood() {
     let mut w = ready(0);
     let addresses = w.addresses.all.clone();
-    w.authority.request = Some(Request::new(&w.unit, &addresses, &[]));
+    w.server_ca.request = Some(Request::new(&w.unit, &addresses, &[]));
     w.host.tls.request = Some(OwnRequest {
         renews_on: None,
         retired: None,
@@ -77,15 +77,15 @@ fn the_older_request_is_withdrawn_once_the_newer_one_is_understood() {
         consumers: Default::default(),
     });
     let asked = |w: &World| {
-        let (relation, _) = w.authority.relation.clone().unwrap();
+        let (relation, _) = w.server_ca.relation.clone().unwrap();
         publication(w, "t").unit.into_iter().find(|(id, _)| *id == relation).map(|(_, changes)| changes)
     };
     let both = asked(&w).unwrap();
     assert!(both["common_name"].is_some() && both["certificate_signing_requests"].is_some());
-    w.authority.published = both.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
-    w.authority.signed = CsrReplies::Unreadable("nonsense".to_owned());
+    w.server_ca.published = both.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    w.server_ca.signed = CsrReplies::Unreadable("nonsense".to_owned());
     assert_eq!(asked(&w), None, "nobody knows what it understands");
-    w.authority.signed = CsrReplies::Said(vec![]);
+    w.server_ca.signed = CsrReplies::Said(vec![]);
     let rest = asked(&w).unwrap();
     assert!(rest.contains_key("common_name") && rest.values().all(Option::is_none));
     assert!(!rest.contains_key("certificate_signing_requests"));

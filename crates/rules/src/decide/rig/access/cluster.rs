@@ -111,8 +111,8 @@ impl Cluster {
         let unit = |(number, offer): (u32, Credentials)| {
             let mut w = settled(number, &three()[..count]);
             install(&mut w.host, offer.clone());
-            w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
-            (w.authority.answer, w.authority.has_units) = (AuthorityReply::Usable(offer.clone()), false);
+            w.server_ca.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
+            (w.server_ca.answer, w.server_ca.has_units) = (ServerCaReply::Usable(offer.clone()), false);
             w.juju.peers.own.insert("db-ingress-address".into(), format!("10.0.0.{}", number + 1));
             w.host.tls.trusted = Some(offer.ca.clone());
             converge_files(&mut w);
@@ -177,8 +177,8 @@ impl Cluster {
             (self.application.clone(), AccessList::read(&self.application));
         w.options = Options::parse(&self.options);
         w.leadership = if at == self.leader { Leadership::Leader } else { Leadership::Follower };
-        (w.authority.answer, w.attempts) = (AuthorityReply::Usable(offer.clone()), Attempts::default());
-        w.authority.created.ca = Some(offer.ca.clone());
+        (w.server_ca.answer, w.attempts) = (ServerCaReply::Usable(offer.clone()), Attempts::default());
+        w.server_ca.created.ca = Some(offer.ca.clone());
         (w.juju.related, w.juju.unread) = Default::default();
         self.clients.iter().for_each(|client| client.show(w, published));
         self.look(at)
@@ -291,7 +291,7 @@ impl Cluster {
         for (relation, changes) in publication(w, "token").unit {
             self.changes += match relation.endpoint() {
                 "cluster" => write(&mut w.juju.peers.own, changes),
-                "certificates" => write(&mut w.authority.published, changes),
+                "certificates" => write(&mut w.server_ca.published, changes),
                 _ => write(published.entry(relation).or_default(), changes),
             };
         }
@@ -303,7 +303,7 @@ impl Cluster {
     /// The provider creates a new key whenever the unit's request names another renewal.
     fn renew_server_pair(&mut self, at: usize) {
         let Unit { world: w, offer, renewed_s, .. } = &mut self.units[at];
-        let requested_s = server_renewal_s(&w.authority.published);
+        let requested_s = server_renewal_s(&w.server_ca.published);
         if requested_s != *renewed_s && !self.is_provider_silent {
             *offer = offer.with_server(offers(&self.provider)[at].server());
             *renewed_s = requested_s;

@@ -45,7 +45,7 @@ pub(crate) fn write_files(w: &mut World, step: Step) {
             w.host.tls.request = Some(w.with_request(tls::Request::new(&common_name, &sans).unwrap()));
         }
         Step::WriteCredentials(files) => install(&mut w.host, files),
-        Step::WriteTrusted { authorities: ca, restart: is_due } => {
+        Step::WriteTrusted { cas: ca, restart: is_due } => {
             let files = Credentials { ca, ..w.host.tls.credentials.clone().unwrap() };
             install(&mut w.host, files);
             restart = is_due;

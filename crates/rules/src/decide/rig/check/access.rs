@@ -10,8 +10,8 @@ use crate::step::LastStep;
 use crate::world::{PortTrustChange, World};
 
 /// No connection outlives the server CA under which it was made.
-pub(super) fn check_trusted(w: &World, authorities: &str, restart: bool) -> Verdict {
-    let new = Bundle::parse(authorities).unwrap_or_default();
+pub(super) fn check_trusted(w: &World, cas: &str, restart: bool) -> Verdict {
+    let new = Bundle::parse(cas).unwrap_or_default();
     let keeps_all = w.host.tls.certificates.as_ref().is_none_or(|old| new.contains_all(&old.trusted));
     demand(
         keeps_all || restart || w.host.server.service.is_stopped(),

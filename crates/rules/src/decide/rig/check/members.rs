@@ -241,9 +241,9 @@ pub(super) fn check_stop(w: &World) -> Verdict {
 fn nobody_accepts(w: &World) -> bool {
     let Some(certificates) = &w.host.tls.certificates else { return false };
     let now_s = i64::try_from(w.now_s).unwrap_or(i64::MAX);
-    let authorities = certificates.issuers.certificates();
+    let cas = certificates.issuers.certificates();
     let is_over = |one: &Certificate| one.not_after_s < now_s || one.not_before_s > now_s;
-    let is_void = !authorities.is_empty() && authorities.iter().all(is_over);
+    let is_void = !cas.is_empty() && cas.iter().all(is_over);
     certificates.not_after_s < w.now_s || is_void
 }
 

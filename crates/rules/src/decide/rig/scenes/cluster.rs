@@ -15,9 +15,7 @@ use crate::relations::ca_trust::UnitTrust;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::world::recoveries::followed;
-use crate::world::{
-    AuthorityReply, Health, Leadership, Membership, OwnServer, Peer, Reading, V2Store, World,
-};
+use crate::world::{Health, Leadership, Membership, OwnServer, Peer, Reading, ServerCaReply, V2Store, World};
 
 /// The cluster from before a restore, or another application's.
 pub(crate) const ANOTHER: ClusterId = ClusterId(0xd2);
@@ -139,7 +137,7 @@ impl Juju {
         let own = UnitName::clone(&w.unit);
         w.peers.own = bag(&self.own.record(&own, 0));
         if !self.answers {
-            w.authority.answer = AuthorityReply::Nothing;
+            w.server_ca.answer = ServerCaReply::Nothing;
         }
         if self.has_consumer {
             w.related = vec![consumer("db:7")];

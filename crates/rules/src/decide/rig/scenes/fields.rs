@@ -8,7 +8,7 @@ use proptest::test_runner::TestRunner;
 
 use super::scenes;
 use crate::world::{
-    Addresses, Attempts, Authority, Daemons, Disk, Etcd, Host, JujuFacts, OwnMember, Peers, Server, Software,
+    Addresses, Attempts, Daemons, Disk, Etcd, Host, JujuFacts, OwnMember, Peers, Server, ServerCa, Software,
     Tls, Volume, World,
 };
 
@@ -27,17 +27,17 @@ macro_rules! texts {
 
 fn fields(w: &World) -> Vec<(&'static str, String)> {
     [
-        texts!(w => World { juju, authority, storage, host, etcd, attempts, now_s, machine_up_s, booted_s }),
+        texts!(w => World { juju, server_ca, storage, host, etcd, attempts, now_s, machine_up_s, booted_s }),
         texts!(&w.juju => JujuFacts {
             event, unit, version, leadership, options, proxies, addresses, peers, related, unread, model,
             model_name, secrets, zone,
         }),
         texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, unlisted_peer, hostname }),
         texts!(&w.peers => Peers {
-            relation, own, application, settings, cluster, authority, units, departing, expected, leaving,
+            relation, own, application, settings, cluster, server_ca_record, units, departing, expected, leaving,
             exposed, access,
         }),
-        texts!(&w.authority => Authority {
+        texts!(&w.server_ca => ServerCa {
             kind, relation, has_units, published, request, signed, refusals, created, clients, answer,
         }),
         texts!(&w.host => Host { software, server, tls, disk, member, daemons, inherited, checks }),

@@ -31,8 +31,8 @@ use crate::world::comparison::Divergence;
 use crate::world::consistency::StartupCheck;
 use crate::world::key_file::{KeyFile, KeyFileContent};
 use crate::world::{
-    AuthorityReply, ConfigFile, Data, Deleted, KeptCopy, Lifetime, Membership, OwnServer, Peer, Peers, Place,
-    Reading, SecretContent, Service, Source, TrackedChannel, Unread, Unready, World,
+    ConfigFile, Data, Deleted, KeptCopy, Lifetime, Membership, OwnServer, Peer, Peers, Place, Reading,
+    SecretContent, ServerCaReply, Service, Source, TrackedChannel, Unread, Unready, World,
 };
 
 #[derive(Clone, Copy)]
@@ -187,36 +187,36 @@ pub(super) const TOLD: [Twist; 47] = [
     }),
     twist("another snap was attached", |w| w.peers.cluster.attached = "attached 3.4.30 1".parse().ok()),
     twist("no authority is related", |w| {
-        (w.authority.relation, w.authority.answer) = (None, AuthorityReply::Nothing);
+        (w.server_ca.relation, w.server_ca.answer) = (None, ServerCaReply::Nothing);
     }),
     twist("the authority has not created everything yet", |w| {
-        w.authority.answer = AuthorityReply::Incomplete("the client certificate");
+        w.server_ca.answer = ServerCaReply::Incomplete("the client certificate");
     }),
     twist("the authority's answer cannot be used", |w| {
-        w.authority.answer = AuthorityReply::Refused("it is for another key".into());
+        w.server_ca.answer = ServerCaReply::Refused("it is for another key".into());
     }),
     twist("the authority cannot be read", |w| {
-        w.authority.answer = AuthorityReply::Refused("permission denied".into());
-        w.authority.signed = CsrReplies::Unreadable("permission denied".into());
+        w.server_ca.answer = ServerCaReply::Refused("permission denied".into());
+        w.server_ca.signed = CsrReplies::Unreadable("permission denied".into());
         w.unread = vec![unread("certificates:1")];
     }),
     twist("the authority signs no certificates with addresses", |w| {
-        w.authority.refusals.no_addresses = true;
+        w.server_ca.refusals.no_addresses = true;
     }),
     twist("the authority was asked for a client's certificate", |w| {
-        w.authority.published.insert("cert_requests".into(), "{}".into());
+        w.server_ca.published.insert("cert_requests".into(), "{}".into());
         let pair = Pair { certificate: String::new(), key: String::new() };
-        w.authority.created.client = Some(pair.clone());
-        w.authority.clients.insert("client".into(), pair);
+        w.server_ca.created.client = Some(pair.clone());
+        w.server_ca.clients.insert("client".into(), pair);
     }),
     twist("no certificate can be requested", |w| {
-        w.authority.has_units = false;
-        w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
+        w.server_ca.has_units = false;
+        w.server_ca.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
         w.attempts.failed.insert(StepKind::MakeRequest, "it failed: see the log".into());
     }),
     twist("the application signs its own certificates", |w| {
-        (w.authority.kind, w.authority.relation) = (CertificateAuthority::Internal, None);
-        w.peers.authority.certificate = Some(credentials().ca);
+        (w.server_ca.kind, w.server_ca.relation) = (CertificateAuthority::Internal, None);
+        w.peers.server_ca_record.certificate = Some(credentials().ca);
     }),
     twist("a client's relation cannot be read", |w| w.unread = vec![unread("db:7")]),
     twist("all kinds of clients", |w| {
@@ -470,7 +470,7 @@ fn without_relation(w: &mut World) {
     let (expected, leaving) = (w.peers.expected.take(), std::mem::take(&mut w.peers.leaving));
     (w.event, w.peers) = (hook, Peers { expected, leaving, ..Peers::default() });
     w.related.clear();
-    (w.authority.relation, w.authority.answer) = (None, AuthorityReply::Nothing);
+    (w.server_ca.relation, w.server_ca.answer) = (None, ServerCaReply::Nothing);
     if own_status(w).is_none() {
         w.etcd.membership = Membership::NobodyToAsk;
         w.etcd.health.clear();

@@ -19,8 +19,8 @@ use crate::world::contact::targets;
 use crate::world::history::{why_doubted, why_set_back};
 use crate::world::recoveries::{Followed, followed, may_predate_recovery};
 use crate::world::{
-    Addresses, AuthorityReply, Data, Etcd, Health, Heard, Host, JujuFacts, Leadership, Membership, OwnServer,
-    Peer, Peers, Reading, Service, TrackedChannel, World,
+    Addresses, Data, Etcd, Health, Heard, Host, JujuFacts, Leadership, Membership, OwnServer, Peer, Peers,
+    Reading, ServerCaReply, Service, TrackedChannel, World,
 };
 
 const CHANNEL: &str = "3.4/stable";
@@ -82,8 +82,7 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
         ..Addresses::default()
     };
     w.host = host(model, unit);
-    w.authority.answer =
-        w.host.tls.credentials.clone().map_or(AuthorityReply::Nothing, AuthorityReply::Usable);
+    w.server_ca.answer = w.host.tls.credentials.clone().map_or(ServerCaReply::Nothing, ServerCaReply::Usable);
     w.etcd = etcd(model, unit, &w.juju, &w.host, w.etcd);
     if w.members().is_none()
         && let Some(disk) = model.servers.disk(number)

@@ -9,7 +9,7 @@ use super::{Op, Start, play, self_signed};
 use crate::decide::rig::worlds::healthy;
 use crate::reason::CertificateReason;
 use crate::relations::retired::RetiredKeys;
-use crate::world::AuthorityReply;
+use crate::world::ServerCaReply;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Defect {
@@ -30,10 +30,10 @@ impl Cluster {
     pub fn plant_in_world(&mut self, number: u32) {
         let w = &mut self.units.get_mut(&number).unwrap().world;
         match self.defect {
-            Some(Defect::IgnoresRenewals) if w.host.tls.credentials.is_some() => w.authority.request = None,
+            Some(Defect::IgnoresRenewals) if w.host.tls.credentials.is_some() => w.server_ca.request = None,
             Some(Defect::GivesClientsNoTime) => w.options.as_mut().unwrap().ca_change_delay_s = 0,
             Some(Defect::NewUnitsAwaitClient) if number > 1 => {
-                w.authority.answer = AuthorityReply::Incomplete("the client certificate");
+                w.server_ca.answer = ServerCaReply::Incomplete("the client certificate");
             }
             Some(Defect::ForgetsPeople) => drop(w.peers.own.remove("packed-until")),
             Some(Defect::KeepsOldCa) => {

@@ -18,7 +18,7 @@ use crate::issuing;
 use crate::options::Options;
 use crate::reason::Reason;
 use crate::relations::access::AccessList;
-use crate::relations::authority::{AuthorityRecord, ClientRequest};
+use crate::relations::authority::{ClientRequest, ServerCaRecord};
 use crate::relations::certificates::{Pair, Request};
 use crate::relations::cluster::ClusterRecord;
 use crate::state::store_check::StoreCheck;
@@ -107,7 +107,7 @@ impl Cluster {
         unit.check_s = times.into_iter().filter(|at_s| *at_s > now_s).fold(u64::MAX, u64::min);
     }
 
-    fn ask_juju(&mut self, number: u32) -> AuthorityBags {
+    fn ask_juju(&mut self, number: u32) -> ServerCaBags {
         let others = self.units.iter().filter(|(other, _)| **other != number);
         let peers = others.map(|(_, it)| (it.world.unit.clone(), Peer::read(&it.world.peers.own))).collect();
         let expected = self.units.values().map(|it| it.world.unit.clone()).collect();
@@ -116,7 +116,7 @@ impl Cluster {
         w.peers.expected = Some(expected);
         w.peers.application = self.application.clone();
         w.peers.access = AccessList::read(&self.application);
-        w.peers.authority = AuthorityRecord::read(&self.application);
+        w.peers.server_ca_record = ServerCaRecord::read(&self.application);
         w.peers.cluster = ClusterRecord::read(&self.application, &w.peers.settings);
         w.options = Options::parse(&self.options);
         w.leadership = if number == self.leader { Leadership::Leader } else { Leadership::Follower };
@@ -137,7 +137,7 @@ impl Cluster {
                 ..consumer("certificates:1")
             });
         }
-        AuthorityBags::take(&mut w.juju.related, &[], &w.juju.unit)
+        ServerCaBags::take(&mut w.juju.related, &[], &w.juju.unit)
     }
 
     /// Whether the charm on one unit gets an answer from another's server.
@@ -146,7 +146,7 @@ impl Cluster {
         own.is_some_and(|own| self.units[&to].is_known_by(&own.trusted, self.now_s))
     }
 
-    fn look(&mut self, number: u32, bags: &AuthorityBags) {
+    fn look(&mut self, number: u32, bags: &ServerCaBags) {
         let reached = Vec::from_iter(self.members.keys().copied().filter(|to| self.reaches(number, *to)));
         let running = self.units.values().filter(|unit| unit.server.is_some()).count();
         let members = Vec::from_iter(self.members.values().cloned());
@@ -176,8 +176,8 @@ impl Cluster {
         w.etcd.largest_database_bytes = Some(20_480);
         let request = Request::new(&w.unit, &w.addresses.all, &w.options.as_ref().unwrap().extra_sans);
         let public_address = &Reading::Known(None);
-        let facts = AuthorityFacts { juju: &w.juju, bags, request: Some(&request), public_address };
-        w.authority = Authority::new(&facts, &w.host, self.now_s);
+        let facts = ServerCaFacts { juju: &w.juju, bags, request: Some(&request), public_address };
+        w.server_ca = ServerCa::new(&facts, &w.host, self.now_s);
         self.plant_in_world(number);
     }
 
@@ -248,7 +248,7 @@ impl Cluster {
     }
 
     /// What the leader shares or signs at the end of its hook.
-    fn issue(&mut self, number: u32) -> Option<AuthorityRecord> {
+    fn issue(&mut self, number: u32) -> Option<ServerCaRecord> {
         let w = &self.units[&number].world;
         let Some(mut issue) = to_issue(w) else { return to_share(w) };
         let ca = self.internal_ca(number);
@@ -262,7 +262,7 @@ impl Cluster {
         let mut shared = record_access(&mut self.unit(number).world);
         if let Some(record) = self.issue(number) {
             shared.extend(record.write(&self.application));
-            self.unit(number).world.peers.authority = record;
+            self.unit(number).world.peers.server_ca_record = record;
         }
         let unit = self.units.get_mut(&number).unwrap();
         let publication = publication(&unit.world, "token");

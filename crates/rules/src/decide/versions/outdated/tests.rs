@@ -138,7 +138,7 @@ fn members_are_still_removed() {
 fn only_peers_and_clients_are_told_anything() {
     let endpoints = |version: &str| {
         let mut w = left(0, version, version);
-        w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
+        w.server_ca.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
         w.related = vec![consumer("db:7"), consumer("nrpe-external-master:8")];
         let told = publication(&w, "t").unit;
         told.iter().map(|(relation, _)| relation.endpoint().to_owned()).collect::<Vec<_>>()
