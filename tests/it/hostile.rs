@@ -138,6 +138,7 @@ const STOPPED: Rows = &[
     (&["recover-quorum"], NOT_LOST),
     (&["recover-quorum", "confirm=true"], NOT_LOST),
     (&["pause"], Well),
+    (&["restart"], Failed("this unit is paused; resume it first: juju run etcd/0 resume")),
     (&["resume"], Well),
     (&["remove-old-data", "confirm=true"], Well),
     (&["retry-change"], NO_ROLLBACK),
