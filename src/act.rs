@@ -105,7 +105,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::ForgetDraft => Ok(StateFile::Draft.remove()?),
         Step::WriteCredentials(credentials) => Ok(files::write_credentials(credentials, world)?),
         Step::WriteTrusted { cas: pem, restart } => Ok(files::write_trusted(pem, *restart, world)?),
-        Step::MakeGeneration(server_ca) => Ok(access::make_authorities(server_ca, world)?),
+        Step::MakeGeneration(server_ca) => Ok(access::create_ca_generation(server_ca, world)?),
         Step::WritePortTrust(change) => Ok(access::write_port_trust(change, world)?),
         Step::WriteRevoked(serials) => Ok(access::write_revoked(serials)?),
         Step::ResetConnections { epoch } => Ok(access::reset_connections(*epoch, world).await?),

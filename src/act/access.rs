@@ -23,7 +23,7 @@ use super::files::mark_restart;
 use super::membership::cluster;
 
 /// Creates a generation of the member CA and the client CA, and keeps it as a draft in this unit's record.
-pub(super) fn make_authorities(server_ca: &Trust, world: &World) -> Result<()> {
+pub(super) fn create_ca_generation(server_ca: &Trust, world: &World) -> Result<()> {
     let draft =
         Some(CaDraft { authorities: issuing::generation(world.now_s)?, server_ca: server_ca.clone() });
     StateFile::PortTrust.write_record(&PortTrustRecord { draft, ..world.host.tls.port_trust.record.clone() })

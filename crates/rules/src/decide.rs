@@ -186,8 +186,8 @@ fn provide(w: &World) -> Option<Next> {
     // with the right data.
     let is_detaching = matches!(w.event, Event::Detaching(_));
     membership::retire_members_without_unit(w)
-        .or_else(|| upgrade::unfinished(w))
-        .or_else(|| ownership::clear(w))
+        .or_else(|| upgrade::resume_interrupted(w))
+        .or_else(|| ownership::remove_earlier_etcd(w))
         .or_else(|| snapd::apply_options(w))
         .or_else(|| install::install_etcd(w))
         .or_else(|| storage::why_place_is_unknown(w))
@@ -199,7 +199,7 @@ fn provide(w: &World) -> Option<Next> {
 /// What a server needs before it may start: programs, a place for its data, certificates.
 fn prepare(w: &World) -> Option<Next> {
     provide(w)
-        .or_else(|| port_trust::make_authorities(w))
+        .or_else(|| port_trust::create_ca_generation(w))
         .or_else(|| certificates::obtain_or_renew(w))
         .or_else(|| port_trust::sync_files(w))
         .or_else(|| release::replace_failed_release(w))

@@ -141,7 +141,7 @@ pub struct JujuFacts {
     pub addresses: Addresses,
     /// The other units, and the application's own data.
     pub peers: Peers,
-    /// The related applications, except the certificate authority, which is in [`World::authority`].
+    /// The related applications, except the certificate authority, which is in [`World::server_ca`].
     pub related: Vec<Related>,
     /// The relations that cannot be read; they appear nowhere else.
     pub unread: Vec<Unread>,

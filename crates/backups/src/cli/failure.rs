@@ -91,7 +91,7 @@ fn cause_in_words(cause: &(dyn std::error::Error + 'static)) -> String {
     match cause.downcast_ref() {
         Some(BadRoute::Endpoint(endpoint)) => format!("the endpoint {endpoint} is not a URL"),
         Some(BadRoute::Proxy) => "cannot use the proxy: correct http_proxy or https_proxy".to_owned(),
-        Some(BadRoute::CaGeneration) => "AWS_CA_BUNDLE contains a damaged certificate".to_owned(),
+        Some(BadRoute::CaBundle) => "AWS_CA_BUNDLE contains a damaged certificate".to_owned(),
         None => format!("{cause}{}", next_step(cause)),
     }
 }

@@ -59,7 +59,7 @@ pub(crate) enum BadRoute {
     #[error("cannot use the model's proxy: correct juju-http-proxy or juju-https-proxy")]
     Proxy,
     #[error("cannot read tls-ca-chain")]
-    CaGeneration,
+    CaBundle,
 }
 
 /// How a store is reached.
@@ -168,7 +168,7 @@ fn proxy(endpoint: &Url, proxies: &Proxies) -> Result<Option<Url>, BadRoute> {
 fn http(authorities: &str, proxy: Option<Url>) -> Result<reqwest::Client> {
     let provider = Arc::new(etcd_charm_ports::tls::provider());
     let given = CertificateDer::pem_slice_iter(authorities.as_bytes()).collect::<Result<Vec<_>, _>>();
-    let given = given.or(Err(BadRoute::CaGeneration))?;
+    let given = given.or(Err(BadRoute::CaBundle))?;
     let usual = Verifier::new_with_extra_roots(given.clone(), provider.clone());
     let tls = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()?

@@ -32,9 +32,9 @@ pub fn why_not_usable(
     judged.err().map(|reason| reason.to_string())
 }
 
-/// The CAs among `authorities` to which a certificate (chain, leaf first) leads by signatures, whether or not
+/// The CAs among `cas` to which a certificate (chain, leaf first) leads by signatures, whether or not
 /// it has expired.
-pub fn issuers(certificate_pem: &str, authorities: &Bundle) -> Bundle {
+pub fn issuers(certificate_pem: &str, cas: &Bundle) -> Bundle {
     let chain = Certificate::parse_chain(certificate_pem).unwrap_or_default();
     let Some((leaf, intermediates)) = chain.split_first() else { return Bundle::default() };
     let middle_s = leaf.not_before_s.midpoint(leaf.not_after_s);
@@ -44,7 +44,7 @@ pub fn issuers(certificate_pem: &str, authorities: &Bundle) -> Bundle {
     let leads_to = |authority: &&Certificate| {
         times_s.iter().any(|then_s| signed(leaf, intermediates, &[authority], *then_s).is_ok())
     };
-    authorities.certificates().iter().filter(leads_to).cloned().collect()
+    cas.certificates().iter().filter(leads_to).cloned().collect()
 }
 
 fn judge(certificate: &str, key: &str, ca: &str, wanted_sans: &[String], now_s: i64) -> Result<()> {

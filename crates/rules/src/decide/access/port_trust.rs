@@ -36,7 +36,7 @@ pub(crate) fn update_revocation_list(w: &World) -> Option<Next> {
 /// - A cluster without port trust has a quorum and admits the charm. Both ports go on trusting the server CA for now.
 /// - Port trust is in use, and its generation is due, retired or lost. This needs a valid server certificate, which
 ///   shows that this unit's clock is right.
-pub(crate) fn make_authorities(w: &World) -> Option<Next> {
+pub(crate) fn create_ca_generation(w: &World) -> Option<Next> {
     w.server_ca.request.as_ref().filter(|_| w.writes_for_application())?;
     let access = grants::current(w);
     if !grants::wants_authorities(w, &access) {

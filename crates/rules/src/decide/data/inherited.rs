@@ -13,7 +13,7 @@ use crate::reason::Warning;
 use crate::step::Step;
 use crate::world::{Host, Leftover, LeftoverKind, World};
 
-/// That service restarts etcd seconds after every intended stop.
+/// Removes the Python charm's service that restarts etcd seconds after every intended stop.
 pub(crate) fn remove_restart_service(w: &World) -> Option<Next> {
     remove(w, |leftover| leftover.kind == LeftoverKind::Kicker)
 }

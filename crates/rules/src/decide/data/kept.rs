@@ -9,7 +9,8 @@ use crate::world::{Host, World};
 /// They are reported when they take more than this share of the disk, in percent.
 const REPORTED_ABOVE_PERCENT: u64 = 10;
 
-/// Only while the member serves, since nothing can then need a copy back in its old place.
+/// Moves the copies out of snapd's directory. That happens only while the member serves, since nothing
+/// can then need a copy back in its old place.
 pub(crate) fn move_copies(w: &World) -> Option<Next> {
     w.own_voter().filter(|_| w.host.half_done().is_none())?;
     let movable = w.host.disk.kept.copies.iter().filter(|copy| copy.will_be_moved());

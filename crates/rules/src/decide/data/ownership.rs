@@ -42,7 +42,7 @@ pub(crate) fn refuse_foreign_data(w: &World) -> Option<Next> {
 }
 
 /// An earlier unit has left its etcd here, and its data is out of the way. This unit installs what its own options name.
-pub(crate) fn clear(w: &World) -> Option<Next> {
+pub(crate) fn remove_earlier_etcd(w: &World) -> Option<Next> {
     w.peers.relation.as_ref().filter(|_| w.had_another_owner())?;
     let host = &w.host;
     let is_installed = host.installed_version().is_some() && !host.software.package;
@@ -434,7 +434,7 @@ mod tests {
     fn the_etcd_of_an_earlier_unit_goes_once_its_data_is_out_of_the_way() {
         let mut w = redeployed();
         (w.host.disk.data, w.host.member.identity) = (Data::Empty, None);
-        assert_eq!(clear(&w), None, "there is still data in the usual place");
+        assert_eq!(remove_earlier_etcd(&w), None, "there is still data in the usual place");
         w.host.disk.root_data = Data::Empty;
         assert_eq!(next(&w), Next::Do(Step::ClearMachine(claim_of(&w))));
         let mut failed = w.clone();
@@ -442,9 +442,9 @@ mod tests {
         let told = "blocked The etcd of an earlier unit cannot be removed from this machine: snapd is busy; ";
         assert!(done(next(&failed)).to_string().starts_with(told));
         w.host.server.service = Service::Running;
-        assert_eq!(clear(&w), None, "its server may be about to join a cluster");
+        assert_eq!(remove_earlier_etcd(&w), None, "its server may be about to join a cluster");
         w.host.server.service = Service::Stopped;
         w.host.disk.owner = Some(claim_of(&w));
-        assert_eq!(clear(&w), None);
+        assert_eq!(remove_earlier_etcd(&w), None);
     }
 }

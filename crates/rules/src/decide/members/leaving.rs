@@ -97,7 +97,7 @@ fn serve_again(w: &World) -> Option<Next> {
     if !is_stopped || stayers(w).is_empty() || w.attempts.failed(StepKind::StartService).is_some() {
         return None;
     }
-    upgrade::unfinished(w).or_else(|| may_start(w).then_some(Next::Do(Step::StartService)))
+    upgrade::resume_interrupted(w).or_else(|| may_start(w).then_some(Next::Do(Step::StartService)))
 }
 
 /// A run may have been killed while etcd was failing on a new configuration.

@@ -14,7 +14,7 @@ use crate::step::Step;
 use crate::world::history::why_set_back;
 use crate::world::{Data, SetAside, World};
 
-/// Whatever it acknowledged from now on would be set aside with it.
+/// Stops a server whose data was reverted. Whatever it acknowledged from now on would be set aside with it.
 pub(crate) fn stop(w: &World) -> Option<Next> {
     why_set_back(w, &w.host).and_then(|_| starting::stop(w))
 }

@@ -11,8 +11,8 @@ use crate::state::snapd_options::{DIRECT, HTTP, HTTPS, Hold, STORE, SnapdRecord,
 use crate::step::{Step, StepKind};
 use crate::world::{Reading, World};
 
-/// Comes before any installation, since the store may be behind a proxy, and again whenever somebody else has
-/// changed snapd's options.
+/// Sets snapd's timer and proxies. This comes before any installation, since the store may be behind a proxy, and again
+/// whenever somebody else has changed snapd's options.
 pub(crate) fn apply_options(w: &World) -> Option<Next> {
     let wanted = wanted(w, w.options.as_ref().ok()?);
     let is_so = wanted == w.host.software.snapd && !is_overruled(w);
@@ -25,8 +25,8 @@ fn is_overruled(w: &World) -> bool {
     now.is_some_and(|now| set.options.keys().any(|key| !set.is_in_effect(key, now)))
 }
 
-/// Needed whoever installed etcd's snap: otherwise snapd would refresh, and so restart, all members in the
-/// same window.
+/// Holds the automatic refreshes of etcd's snap, whoever installed it. Otherwise snapd would refresh, and so restart, all
+/// members in the same window.
 pub(crate) fn hold(w: &World) -> Option<Next> {
     w.host.installed_snap().filter(|_| w.host.software.releases.current.is_none() && !is_held(w))?;
     Next::unless_failed(w, Step::HoldSnap)

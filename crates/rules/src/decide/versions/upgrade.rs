@@ -49,7 +49,7 @@ struct Target<'a> {
 
 /// An interrupted switch comes before everything else: while snapd is changing the snap it may even seem to
 /// be missing, and its service must not be started on data that is being copied.
-pub(crate) fn unfinished(w: &World) -> Option<Next> {
+pub(crate) fn resume_interrupted(w: &World) -> Option<Next> {
     let pending = w.host.software.pending_upgrade.as_ref()?;
     if w.is_new_unit() || w.had_another_owner() {
         return Some(ownership::claim(w).unwrap_or_else(|| Next::done(StartReason::EarlierUpgrade)));
@@ -66,7 +66,7 @@ pub(crate) fn unfinished(w: &World) -> Option<Next> {
 /// needed.
 pub(crate) fn before_leaving(w: &World) -> Option<Next> {
     let resumes = |next: &Next| matches!(next, Next::Do(Step::ResumeUpgrade(_)));
-    unfinished(w).filter(|next| w.host.disk.data == Data::Empty && resumes(next))
+    resume_interrupted(w).filter(|next| w.host.disk.data == Data::Empty && resumes(next))
 }
 
 /// A running voter follows the channel when it is its turn.
