@@ -52,7 +52,7 @@ impl Clock {
 pub struct Clocks {
     /// The clocks of the other voters that have answered.
     others: Vec<Clock>,
-    /// The clock that was last believed, and when it was. That time is kept for a refresh back to 0.3.0.
+    /// The clock that was last believed, and when it was. That time is only part of the stored format.
     believed: Option<(Clock, Uptime)>,
     /// When this machine's clock was first seen to differ from that one, which may be long after the jump.
     #[serde(rename = "doubted-ms", skip_serializing_if = "Option::is_none")]

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::access::AccessList;
 use super::authority::ServerCaRecord;
-use super::etcd_client::access_requests;
+use super::etcd_client::{access_requests, publish};
 use crate::world::PortTrustRecord;
 
 fn bag<const N: usize>(pairs: [(&str, &str); N]) -> Databag {
@@ -63,4 +63,7 @@ fn every_stored_key_and_variant_is_read_and_written_under_its_name() {
     };
     let read = (request.request_id.as_deref(), request.resource.as_str(), request.secret_mtls.as_deref());
     assert_eq!(read, (Some("i"), "/p", Some("m")));
+    let granted = [(request.clone(), ["user".to_owned(), "tls".to_owned()])];
+    let answer = publish(&bag([("version", "v1")]), &granted, &[], &"3.5.0".parse().unwrap());
+    assert!(answer["requests"].as_ref().unwrap().contains(r#""salt":"s""#), "{answer:?}");
 }
