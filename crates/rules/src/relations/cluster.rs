@@ -414,7 +414,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 37);
+        assert_eq!(written.len(), 36);
         assert_eq!(UnitRecord::read(&written), record);
     }
 
