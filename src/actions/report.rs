@@ -78,11 +78,9 @@ pub(super) fn hand_out(path: &str, archive: &[u8], if_refused: IfRefused) -> Res
 
 /// The result `copy.warning`, if the file system has not given a saved file the owner and the mode that it should have.
 pub(super) fn copy_warning(unit: &UnitName, path: &Path) -> Option<(String, String)> {
-    const READABLE_BY_GROUP: u32 = 0o040;
-    const READABLE_BY_ALL: u32 = 0o004;
     let file = path.metadata().ok()?;
     let ubuntu = files::ids_of("ubuntu").ok().flatten();
-    let warning = if file.mode() & (READABLE_BY_GROUP | READABLE_BY_ALL) != 0 {
+    let warning = if files::others_can_read(path) {
         format!(
             "other users can read {}, because its file system ignores modes; restrict the mount",
             path.display()

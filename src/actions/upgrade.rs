@@ -2,13 +2,13 @@
 //! the snap that is now attached. The action only records this in the application's databag; each unit then
 //! upgrades by the same rules as for another channel, in the order of the unit numbers.
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, bail};
 use etcd_charm_ports::etcd::{Channel, Version};
 use etcd_charm_ports::host::Installed;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::decide::versions::{downgrade, upgrade, v2_cleanup};
 use etcd_charm_rules::options::WantedChannel;
-use etcd_charm_rules::reason::{BACK_TO_STORE, VersionReason};
+use etcd_charm_rules::reason::VersionReason;
 use etcd_charm_rules::relations::cluster::ROLLOUT;
 use etcd_charm_rules::relations::rollout::{AttachedRollout, Rollout};
 use etcd_charm_rules::world::{Reading, World};
@@ -68,9 +68,7 @@ pub(super) async fn run(call: Call<'_>, world: &World, parameters: &Parameters) 
 
 /// Units with an attached snap upgrade to the one that is attached now.
 async fn to_attached(world: &World, installed: &Installed, tools: &Tools) -> Result<Request> {
-    let with_way_back = |error| anyhow!("{error:#}; {BACK_TO_STORE}");
-    let version =
-        observe::attached_snap(world.unit.application(), tools).await.map_err(with_way_back)?.version;
+    let version = observe::attached_snap(world.unit.application(), tools).await?.version;
     let minor = version.minor_version();
     install::check(installed, &version, downgrade::may_go_back(world, minor))?;
     let mut with_log = world.clone();

@@ -27,7 +27,11 @@ pub async fn attached_snap(application: &str, tools: &Tools) -> Result<AttachedS
         format!("cannot fetch the etcd resource; try again, or attach it: {}", attach(application, "etcd"))
     };
     let Some(etcd) = etcd.with_context(remedy)? else {
-        bail!("no etcd snap is attached, or the file is empty; attach one: {}", attach(application, "etcd"));
+        bail!(
+            "no etcd snap is attached, or the file is empty; attach one: {}; to return from an attached snap to the \
+            snap store instead, replace the units one at a time",
+            attach(application, "etcd")
+        );
     };
     let version = named(&etcd, "etcd", application).await?.parse();
     let version = version.context("cannot use the attached etcd resource")?;

@@ -39,7 +39,7 @@ pub use health::HealthReason;
 pub use membership::MembershipReason;
 pub use options::OptionReason;
 pub use pauses::PauseReason;
-pub use phrases::{AGAIN, BACK_TO_STORE, KnownPeers};
+pub use phrases::{AGAIN, KnownPeers};
 pub use start::StartReason;
 pub use steps::StepReason;
 pub use summary::Short;

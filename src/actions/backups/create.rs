@@ -14,6 +14,7 @@ use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::service::state_file;
 use etcd_charm_backups::store::{StoreFull, is_refusal, without_retention_advice};
 use etcd_charm_backups::time::Timestamp;
+use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::backups::WORK;
 use etcd_charm_ports::plural::counted;
@@ -57,9 +58,22 @@ pub(in crate::actions) async fn create(
         warnings.push(format!("{DATA_DIFFERS}: see juju status"));
     }
     let mut report = report?;
+    warnings.extend(exposure(host));
     warnings.extend(snapshot::v2_warning(&call.context.unit, host).await);
     report.results.extend((!warnings.is_empty()).then(|| ("backup.warning".to_owned(), warnings.join("; "))));
     Ok(report)
+}
+
+/// The warning for unencrypted backups in a directory whose file system has not let the charm close their folder.
+fn exposure(host: &Host) -> Option<String> {
+    let settings = super::settings(host).filter(|settings| settings.recipients.is_empty())?;
+    let folder = Path::new(settings.location.directory()?).join(&settings.source);
+    files::others_can_read(&folder).then(|| {
+        format!(
+            "other users can read the backups in {}; restrict the mount, or set backup_recipients",
+            folder.display()
+        )
+    })
 }
 
 async fn back_up(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Report> {

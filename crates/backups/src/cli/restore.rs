@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{UsersVersion, Version};
+use etcd_charm_ports::host::files;
 use etcd_charm_rules::decide::disasters::revision;
 
 use super::Output;
@@ -52,6 +53,9 @@ pub(super) async fn run(session: &Session<'_>, given: &Restore) -> Result<Output
             let tool = version.as_ref().map_or(Tool::CURRENT, Tool::of);
             warnings.extend(cautions(&snapshot, next_users, tool).into_iter().map(str::to_owned));
             warnings.extend(snapshot.clients.encryption_warning());
+            if files::others_can_read(&path) {
+                warnings.push(format!("other users can read {name}, because its file system ignores modes"));
+            }
             let first = revision::first(clock::now_s(), source.highest_revision());
             tool.command(name, first - snapshot.contents.last_key_revision)
         }

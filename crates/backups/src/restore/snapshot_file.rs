@@ -10,7 +10,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::digest;
 use etcd_charm_ports::etcd::{self, Alarm, Contents, UsersVersion};
-use etcd_charm_ports::host::files;
+use etcd_charm_ports::host::{IfRefused, files};
 use tokio::task::spawn_blocking;
 
 use super::clients::Clients;
@@ -31,8 +31,8 @@ pub struct Snapshot {
     pub clients: Clients,
 }
 
-/// Writes the plan's revision to `output`, which must be on the file system of the reader's scratch directory. Only
-/// its owner can read it.
+/// Writes the plan's revision to `output`, which must be on the file system of the reader's scratch directory. As far
+/// as that file system allows, only its owner can read it.
 pub async fn write(reader: Reader<'_>, plan: &Plan, output: &Path) -> Result<Snapshot> {
     rebuild::unpack(reader, &plan.source, plan.full).await?;
     let database = reader.scratch_dir.join(DATABASE);
@@ -53,7 +53,7 @@ pub async fn write(reader: Reader<'_>, plan: &Plan, output: &Path) -> Result<Sna
 
 fn finish(database: &Path, reached: Point) -> io::Result<Snapshot> {
     let mut file = File::options().read(true).append(true).open(database)?;
-    file.set_permissions(Permissions::from_mode(0o600))?;
+    IfRefused::Continue.judge(file.set_permissions(Permissions::from_mode(0o600)))?;
     if !etcd::has_digest(file.metadata()?.len()) {
         let (_, sum) = digest::raw_of_all(&digest::SHA256, &file, drop)?;
         file.write_all(sum.as_ref())?;

@@ -121,10 +121,22 @@ fn is_like_that(path: &Path, bytes: &[u8], mode: u32) -> Result<bool> {
     Ok(plain && meta.len() == bytes.len() as u64 && read(path)?.as_deref() == Some(bytes))
 }
 
+/// The bits of a mode that let the group or everybody read.
+const READABLE_BY_OTHERS: u32 = 0o044;
+
+/// Whether the mode of this file or directory lets users other than its owner read it.
+pub fn others_can_read(path: &Path) -> bool {
+    path.metadata().is_ok_and(|found| found.permissions().mode() & READABLE_BY_OTHERS != 0)
+}
+
 fn fill(path: &Path, bytes: &[u8], mode: u32, if_refused: IfRefused) -> Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
     // The umask can only have removed permissions, so the file was never more accessible than requested.
     if_refused.judge(file.set_permissions(Permissions::from_mode(mode)))?;
+    // Some shares accept every mode and keep their own.
+    if if_refused == IfRefused::Fail && mode & READABLE_BY_OTHERS == 0 && others_can_read(path) {
+        return Err(Error::other("its file system ignores modes, so other users could read it"));
+    }
     file.write_all(bytes)?;
     file.sync_all()
 }
