@@ -34,7 +34,7 @@ const MEANWHILE: [Rule; 7] = [
     membership::retire_members_without_unit,
     keep_storage,
     restoring::finish_or_undo,
-    port_trust::make_authorities,
+    port_trust::create_ca_generation,
     certificates::obtain_or_renew,
     port_trust::sync_files,
     keep_users,
