@@ -17,7 +17,7 @@ use crate::undo::command::Target;
 use crate::undo::hashed;
 use crate::undo::keys::counts::Tally;
 use crate::undo::keys::kubernetes::{Object, Roots};
-use crate::undo::keys::selection::{common, directory, realm, shown};
+use crate::undo::keys::selection::{common, directory, first_part, realm, shown};
 use crate::undo::keys::summary::Fingerprint;
 pub(crate) use bounds::Forgotten;
 
@@ -46,6 +46,9 @@ pub(crate) struct Deletion {
     pub count: u64,
     /// The most keys that one revision has deleted.
     pub per_revision: u64,
+    /// How many first parts the keys of one revision have, or those of a run of revisions that each have several. A first
+    /// part counts again if other keys lie between its keys.
+    pub first_parts: u64,
     /// How many of the keys were put again, or have lost their mark.
     pub back: u64,
     /// A client has created one of the keys again.
@@ -88,6 +91,11 @@ impl Deletion {
     /// The object that was removed, unless a revision has deleted several. For a run, only the name is incomplete.
     pub fn object(&self, roots: &Roots) -> Option<Object<'_>> {
         if self.per_revision == 1 { roots.object(&self.key) } else { None }
+    }
+
+    /// Whether a single revision has deleted keys with different first parts. `key` then has no whole first part.
+    pub fn spans_first_parts(&self) -> bool {
+        self.first_parts > 1
     }
 
     /// Whether one of the two has deleted far more keys in one revision than the other.
@@ -173,6 +181,8 @@ pub(crate) struct Deletions {
     begun_at: Option<Timestamp>,
     /// The first revision of the deletion whose keys the current revision has deleted.
     ending: Option<i64>,
+    /// The hash of the first part of the last key that was deleted.
+    last_first_part: u64,
     written: HashMap<u64, Written>,
     written_earlier: HashMap<u64, Written>,
     /// The deletion of each key that is deleted or marked.
@@ -297,7 +307,9 @@ impl Deletions {
         }
         self.gone.insert(key, point.revision);
         self.ending = (event.kind == ChangeKind::Deleted).then_some(point.revision);
+        let previous_first_part = std::mem::replace(&mut self.last_first_part, hashed(first_part(name)));
         if let Some(deletion) = self.all.get_mut(&point.revision) {
+            deletion.first_parts += u64::from(previous_first_part != self.last_first_part);
             deletion.key.truncate(common(&deletion.key, name).len());
             deletion.count += 1;
             deletion.per_revision += 1;
@@ -315,6 +327,7 @@ impl Deletions {
             key: name.clone(),
             count: 1,
             per_revision: 1,
+            first_parts: 1,
             back: 0,
             is_recreated: false,
             balance: 0,

@@ -12,7 +12,7 @@ use crate::time::Timestamp;
 use crate::undo::keys::selection::first_part;
 
 /// A sweep has at least this many first parts.
-const PARTS_MIN: usize = 100;
+const PARTS_MIN: u64 = 100;
 /// A first part that loses this many keys is an application of its own, and no part of a sweep.
 const APPLICATION_KEYS: u64 = 10;
 /// A form of keys is usual in a sweep if this many of its deletions have it.
@@ -37,15 +37,20 @@ pub(super) fn swept(deletions: &[&Deletion]) -> HashSet<i64> {
     let mut swept = HashSet::new();
     for stretch in split_at_pauses(deletions) {
         let mut losses: HashMap<&[u8], u64> = HashMap::new();
-        for deletion in stretch {
+        for deletion in stretch.iter().filter(|it| !it.spans_first_parts()) {
             *losses.entry(first_part(&deletion.key)).or_default() += deletion.count;
         }
         let mut scattered = stretch.to_vec();
-        scattered.retain(|it| losses[first_part(&it.key)] < APPLICATION_KEYS);
+        scattered.retain(|it| {
+            let loss =
+                if it.spans_first_parts() { it.count / it.first_parts } else { losses[first_part(&it.key)] };
+            loss < APPLICATION_KEYS
+        });
         // An application's deletions must not bridge a pause between the others.
         for sweep in split_at_pauses(&scattered).filter(|it| is_sweep(it)) {
             let usual = usual_parts(sweep);
-            let members = sweep.iter().filter(|it| usual.contains(first_part(&it.key)));
+            let members =
+                sweep.iter().filter(|it| it.spans_first_parts() || usual.contains(first_part(&it.key)));
             swept.extend(members.map(|it| it.first.revision));
         }
     }
@@ -54,17 +59,21 @@ pub(super) fn swept(deletions: &[&Deletion]) -> HashSet<i64> {
 
 /// Deletions in a single realm, such as `/tenant17/` and `/tenant18/`, form one burst anyway.
 fn is_sweep(deletions: &[&Deletion]) -> bool {
-    let parts: HashSet<&[u8]> = deletions.iter().map(|it| first_part(&it.key)).collect();
-    parts.len() >= PARTS_MIN && deletions.iter().any(|it| it.realm() != deletions[0].realm())
+    let (spanning, single): (Vec<&Deletion>, Vec<&Deletion>) =
+        deletions.iter().partition(|it| it.spans_first_parts());
+    let named: HashSet<&[u8]> = single.iter().map(|it| first_part(&it.key)).collect();
+    let parts = named.len() as u64 + spanning.iter().map(|it| it.first_parts).sum::<u64>();
+    parts >= PARTS_MIN && deletions.iter().any(|it| it.realm() != deletions[0].realm())
 }
 
 /// The first parts that lose a key of a usual form.
 fn usual_parts<'a>(sweep: &[&'a Deletion]) -> HashSet<&'a [u8]> {
     let mut forms: HashMap<Form, usize> = HashMap::new();
-    for deletion in sweep {
+    let single = || sweep.iter().filter(|it| !it.spans_first_parts());
+    for deletion in single() {
         *forms.entry(Form::of(&deletion.key)).or_default() += 1;
     }
-    let usual = sweep.iter().filter(|it| forms[&Form::of(&it.key)] >= USUAL_FORM);
+    let usual = single().filter(|it| forms[&Form::of(&it.key)] >= USUAL_FORM);
     usual.map(|it| first_part(&it.key)).collect()
 }
 

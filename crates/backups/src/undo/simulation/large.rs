@@ -69,6 +69,19 @@ fn a_sweep_over_tenants_leaves_out_kubernetes_and_other_applications() {
 }
 
 #[test]
+fn tenants_that_are_deleted_in_transactions_form_one_burst() {
+    let mut tenants = tenants(1000);
+    tenants.sort();
+    let mut etcd = with_keys(&[&tenants]);
+    for keys in tenants.chunks(20) {
+        etcd.now_ms += 40;
+        etcd.commit(keys.iter().map(|key| etcd::delete(key)).collect());
+    }
+    let found = list(&mut etcd);
+    assert_eq!(confirm(&mut etcd, &found["next"])["changed"], "1000 keys were restored");
+}
+
+#[test]
 fn fewer_than_a_hundred_first_parts_without_a_pause_stay_apart() {
     let keys = numbered(198, |it| format!("/{}/config", hash(it).replace(char::is_numeric, "x")));
     let busy = numbered(10, |it| format!("/busy/{it}"));
@@ -129,6 +142,14 @@ fn a_list_of_unprintable_keys_fits_into_a_result_with_its_closing_warning() {
 /// Each history has more deletions than are kept by name.
 mod slow {
     use super::*;
+
+    #[test]
+    fn runs_in_realms_of_the_same_length_stay_apart() {
+        let keys = numbered(62_000, |it| format!("/{}:{it}", ["user", "post"][it % 2]));
+        let mut etcd = with_keys(&[&keys]);
+        delete_one_by_one(&mut etcd, &keys);
+        assert_eq!(list(&mut etcd)["output"].matches("31000 deleted").count(), 2);
+    }
 
     #[test]
     fn a_long_deletion_in_two_families_gets_one_command_that_excepts_the_queue() {

@@ -57,7 +57,8 @@ impl Forgotten {
 #[derive(PartialEq, Eq, Hash)]
 struct RunKind {
     family: Vec<u8>,
-    realm: usize,
+    realm: Vec<u8>,
+    spans_first_parts: bool,
     parent: Option<i64>,
     has_objects: bool,
     is_derived: bool,
@@ -68,9 +69,19 @@ struct RunKind {
 
 impl RunKind {
     fn of(deletion: &Deletion, is_selected: bool) -> RunKind {
-        let Deletion { realm, parent, has_objects, is_derived, is_lease_unknown, .. } = *deletion;
-        let family = deletion.family().to_vec();
-        RunKind { family, realm, parent, has_objects, is_derived, is_lease_unknown, is_selected }
+        let Deletion { parent, has_objects, is_derived, is_lease_unknown, .. } = *deletion;
+        let (family, realm) = (deletion.family().to_vec(), deletion.realm().to_vec());
+        let spans_first_parts = deletion.spans_first_parts();
+        RunKind {
+            family,
+            realm,
+            spans_first_parts,
+            parent,
+            has_objects,
+            is_derived,
+            is_lease_unknown,
+            is_selected,
+        }
     }
 }
 
@@ -84,6 +95,9 @@ impl Deletion {
         self.last_begun = self.last_begun.max(next.last_begun);
         self.key.truncate(common(&self.key, &next.key).len());
         self.count += next.count;
+        if next.spans_first_parts() {
+            self.first_parts += next.first_parts;
+        }
         self.per_revision = self.per_revision.max(next.per_revision);
         self.back += next.back;
         self.is_recreated |= next.is_recreated;
