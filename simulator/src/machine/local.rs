@@ -114,7 +114,7 @@ impl Machines {
         }
         full::remove_cgroups(&full::cgroup_of(dir))?;
         block::detach_each(made_inside)?;
-        block::detach_all_under(dir)?;
+        block::detach_all_under(dir).await?;
         let ours = ["machines", "blocks", "bin", holder::RECORD, "holder.log"];
         ours.iter().try_for_each(|name| files::remove(&dir.join(name)))
     }

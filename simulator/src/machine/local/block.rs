@@ -5,11 +5,15 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
 use super::process::run;
 use crate::files;
+
+/// How long to wait for a detachment that the kernel has deferred.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The file behind the device with this name.
 pub fn backing_file(model_dir: &Path, name: &str) -> PathBuf {
@@ -36,9 +40,16 @@ pub fn detach(file: &Path) -> Result<()> {
     detach_each(devices_of(|backing| backing == file))
 }
 
-/// Detaches the loop devices that are backed by any file in `directory`.
-pub fn detach_all_under(directory: &Path) -> Result<()> {
-    detach_each(devices_of(|backing| backing.starts_with(directory)))
+/// Detaches the loop devices that are backed by any file in `directory`, and waits for that to take effect. The kernel
+/// defers it while another process, such as `blkid`, has a device open, and completes it by itself after this wait too.
+pub async fn detach_all_under(directory: &Path) -> Result<()> {
+    let attached = || devices_of(|backing| backing.starts_with(directory));
+    detach_each(attached())?;
+    let begin = Instant::now();
+    while !attached().is_empty() && begin.elapsed() < RELEASE_TIMEOUT {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    Ok(())
 }
 
 /// The loop devices that programs created for files on the disk of a running machine, given its first
