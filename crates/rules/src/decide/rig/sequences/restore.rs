@@ -36,6 +36,10 @@ impl Model {
                     self.units.get_mut(&number)?.told = Some(status);
                 }
                 self.set_journal(number, Some(journal));
+                // An earlier restore of this cluster has failed, and a restore without a fence promises nothing.
+                self.clients
+                    .discarded
+                    .take_if(|line| Some(line.cluster) == w.cluster() || fence != Fence::Alarm);
                 if fence == Fence::Alarm {
                     self.watch_old_reads(&w);
                 }
