@@ -68,7 +68,7 @@ mod tests {
     async fn the_suggested_command_names_this_application() {
         let fake = FakeTools::new().tool("resource-get", "echo 'ERROR resource not found' >&2; exit 1");
         let error = attached_snap("backup", &fake.tools()).await.unwrap_err().to_string();
-        assert!(error.ends_with("attach one: juju attach-resource backup etcd=./etcd.snap"), "{error}");
+        assert!(error.contains("attach one: juju attach-resource backup etcd=./etcd.snap;"), "{error}");
     }
 
     #[tokio::test]
