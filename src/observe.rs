@@ -177,14 +177,14 @@ pub async fn world(
         host.software.tracked_channel = channel::tracked(facts, &host, &etcd).await;
     }
     let now_s = clock::now_s();
-    let about_authority = ServerCaFacts {
+    let about_server_ca = ServerCaFacts {
         juju: &facts.juju,
         bags: &facts.server_ca_bags,
         request: facts.request.as_ref(),
         public_address: &facts.public_address,
     };
     let mut world = World {
-        server_ca: ServerCa::new(&about_authority, &host, now_s),
+        server_ca: ServerCa::new(&about_server_ca, &host, now_s),
         now_s,
         machine_up_s: clock::monotonic_us() / 1_000_000,
         booted_s: clock::booted_s(),

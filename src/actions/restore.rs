@@ -210,7 +210,7 @@ fn afterwards(world: &World, attached: &Attached, clients: &Clients, saved: Opti
     let rejoin =
         (!others.is_empty()).then(|| format!("wait for {} to rejoin the cluster; ", others.join(", ")));
     let next = format!("{}{}", rejoin.unwrap_or_default(), clients.after_restore());
-    let has_log = super::backups::settings(&world.host).is_some_and(|it| it.log_window_s > 0)
+    let has_log = super::backups::settings(&world.host).is_some_and(|it| it.has_log())
         && manual_restore::status(world).is_none();
     let old_data = "attach the snap/db file from the old data as the snapshot resource, and run restore \
         skip-hash-check=true";
