@@ -116,20 +116,45 @@ fn on_another_distribution_set_up_goes_on_or_lists_what_is_missing() {
     assert_eq!(lacking.calls_of_apt(), "");
 }
 
+/// A copy of the scripts and of the pages with figures.
+struct Pages(Machine);
+
+impl Pages {
+    fn new() -> Pages {
+        let pages = Pages(Machine::with(&[]));
+        pages.reset();
+        pages
+    }
+
+    fn folder(&self) -> &Path {
+        self.0.0.path()
+    }
+
+    fn reset(&self) {
+        let copy = format!("cp -r --parents scripts README.md docs/figures.md {}", self.folder().display());
+        assert!(self.0.run(&copy).is_success);
+    }
+
+    fn text(&self) -> String {
+        let read = |page| fs::read_to_string(self.folder().join(page)).unwrap();
+        read("README.md") + &read("docs/figures.md")
+    }
+
+    /// Returns the pages' new text. A partial run has an empty description.
+    fn record(&self, target: &str, rows: &str, description: &str) -> String {
+        fs::write(self.folder().join("rows"), rows).unwrap();
+        let command = format!("scripts/record-figures {target} rows {description}");
+        let ended = self.0.run(&format!("cd {} && CARGO_TARGET_DIR= {command}", self.folder().display()));
+        assert!(ended.is_success, "{}", ended.said);
+        self.text()
+    }
+}
+
 #[test]
 fn a_repeated_scenario_replaces_only_its_own_result() {
-    let machine = Machine::with(&[]);
-    let copy = machine.0.path().display();
-    let copy_pages = format!("cp -r --parents scripts README.md docs/figures.md {copy}");
-    let record = |rows: &str, description: &str| {
-        fs::write(machine.0.path().join("rows"), rows).unwrap();
-        let line = format!("cd {copy} && CARGO_TARGET_DIR= scripts/record-faults rows {description}");
-        let ended = machine.run(&line);
-        assert!(ended.is_success, "{}", ended.said);
-        fs::read_to_string(machine.0.path().join("README.md")).unwrap()
-    };
-    let original = fs::read_to_string(Path::new(PROJECT).join("README.md")).unwrap();
-    assert!(machine.run(&copy_pages).is_success);
+    let pages = Pages::new();
+    let record = |rows, description| pages.record("faults", rows, description);
+    let original = pages.text();
     assert_eq!(record("a::one\t5\t0\n", ""), original, "there is no complete run yet");
 
     let complete = "a::one\t100\t0\na::two\t7\t0\na::two\tFAILED\na::three\tFAILED\n";
@@ -138,8 +163,36 @@ fn a_repeated_scenario_replaces_only_its_own_result() {
     assert!(record("a::three\t3\t0\n", "").contains(">0 of 123 in 3 scenarios<"));
     assert!(record("a::one\tFAILED\n", "").contains(">0 of 23 in 2 scenarios; 1 more FAILED<"));
 
-    assert!(machine.run(&copy_pages).is_success);
+    pages.reset();
     assert_eq!(record("a::one\t5\t0\n", ""), original, "the pages show another run");
+}
+
+#[test]
+fn the_figures_say_which_scenarios_failed_before_they_passed() {
+    let pages = Pages::new();
+    let record = |rows, description| pages.record("faults", rows, description);
+    assert!(record("a::one\t1\t0\n", "clean-run").contains(">clean-run<"));
+    let complete = "a::one\t100\t0\na::two\tFAILED\na::three\tFAILED\n";
+    assert!(record(complete, "some-run").contains(">some-run; 2 scenarios FAILED<"));
+    let one_fixed = ">some-run; 1 scenario FAILED; 1 scenario failed, and passed after a fix<";
+    assert!(record("a::two\t20\t0\n", "").contains(one_fixed));
+    let all_fixed =
+        ">some-run; 2 scenarios failed, and passed after a fix; 1 scenario passed, and ran again later<";
+    assert!(record("a::three\t3\t0\na::one\t90\t0\n", "").contains(all_fixed));
+}
+
+#[test]
+fn a_repeated_benchmark_keeps_its_place_in_a_shared_table() {
+    let pages = Pages::new();
+    let table = |test: &str, row: &str| {
+        let lines = ["<!-- measured: backups -->", "| what |", "| ---: |", row, "", "<!-- end -->"];
+        String::from_iter(lines.map(|line| format!("{test}\t{line}\n")))
+    };
+    let complete = table("a", "| a 1 |") + "b\tFAILED\n" + &table("c", "| c 1 |");
+    assert!(pages.record("bench", &complete, "some-run").contains("| a 1 |\n| c 1 |\n"));
+    let text = pages.record("bench", &table("b", "| b 2 |"), "");
+    assert!(text.contains("| a 1 |\n| b 2 |\n| c 1 |\n"), "{text}");
+    assert!(text.contains(">some-run; 1 scenario failed, and passed after a fix<"), "{text}");
 }
 
 #[test]

@@ -31,7 +31,12 @@ const RECORDING: &str = "recording the change log";
 
 /// Adds a text to the results. `scripts/fill-in` puts it wherever a page has a block of this name.
 fn figure(name: &str, text: &str) {
-    add_to_table(&given("BENCH_RESULTS"), &format!("<!-- measured: {name} -->{text}<!-- end -->\n"));
+    let thread = std::thread::current();
+    let test = thread.name().unwrap();
+    let block = format!("<!-- measured: {name} -->{text}<!-- end -->");
+    // With its name on each line, a repeated test can replace its own results.
+    let rows = String::from_iter(block.lines().map(|line| format!("{test}\t{line}\n")));
+    add_to_table(&given("BENCH_RESULTS"), &rows);
 }
 
 /// Adds a table to the results, or more rows to the table of this name. All columns after the first contain numbers.
