@@ -21,6 +21,8 @@ mod snapshots;
 
 use crate::sim::{add_to_table, given};
 
+/// Turns off the built-in store, whose backups of a large database would fall into a measurement of something else.
+const NO_BUILT_IN_STORE: &str = "backup_directory=none";
 const COLUMNS: [&str; 5] = ["what", "the charm", "compared to", "ratio", "peak memory"];
 /// The tables to which several tests add rows.
 const BACKUPS: &str = "backups";

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::snapshots::RECORDS;
-use super::{BACKUPS, COLUMNS, figure, row, tell, with_memory};
+use super::{BACKUPS, COLUMNS, NO_BUILT_IN_STORE, figure, row, tell, with_memory};
 use crate::PRESENT;
 use crate::backups::cluster;
 use crate::sim::{Bucket, Model, S3};
@@ -41,6 +41,7 @@ const RESTORE: &str = "s3 $url/backups/by-hand.db.zst | zstd -qd > by-hand.db; \
 fn a_large_database_is_timed_beside_the_same_work_by_hand() {
     let rows = full_backups(2048);
     headline("full backup of 2 GiB", &rows[0]);
+    headline("restore of 2 GiB", &rows[1]);
     tell(BACKUPS, &COLUMNS, &rows);
 }
 
@@ -50,7 +51,12 @@ pub fn with_store(mib: u64) -> Model {
     let model = cluster(
         PRESENT,
         1,
-        &["quota_backend_bytes=4294967296", "backup_schedule=yearly", "snapshot_count=100"],
+        &[
+            "quota_backend_bytes=4294967296",
+            "backup_schedule=yearly",
+            "snapshot_count=100",
+            NO_BUILT_IN_STORE,
+        ],
     );
     model.settle(1);
     fill(&model, 0..mib, RECORDS);
@@ -76,7 +82,7 @@ pub fn service_peak_mib(model: &Model) -> f64 {
 }
 
 /// Adds the two figures of a row to the results, as `NAME` and `NAME, beside`.
-pub fn headline(name: &str, row: &[String]) {
+fn headline(name: &str, row: &[String]) {
     figure(name, &row[1]);
     figure(&format!("{name}, beside"), &row[2]);
 }

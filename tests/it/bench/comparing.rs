@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::footprint::peaks;
-use super::{BACKUPS, COLUMNS, median, row, tell, with_memory};
+use super::{BACKUPS, COLUMNS, NO_BUILT_IN_STORE, median, row, tell, with_memory};
 use crate::PRESENT;
 use crate::backups::cluster;
 use crate::sim::Model;
@@ -15,7 +15,8 @@ const TIMES: usize = 5;
 
 /// etcd keeps its last 5,000 writes in memory until it restarts, and three such copies would not fit on one machine.
 fn filled_cluster() -> Model {
-    let model = cluster(PRESENT, 3, &["quota_backend_bytes=4294967296", "snapshot_count=100"]);
+    let model =
+        cluster(PRESENT, 3, &["quota_backend_bytes=4294967296", "snapshot_count=100", NO_BUILT_IN_STORE]);
     model.settle(3);
     for part in 0..MIB / MIB_AT_A_TIME {
         let first = part * MIB_AT_A_TIME;

@@ -3,6 +3,7 @@
 
 mod built_in;
 mod outages;
+mod table;
 
 use std::io::Read as _;
 use std::process::Child;
@@ -10,8 +11,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use self::table::{Run, Table};
 use super::backups::seconds;
-use super::{figure, tell};
+use super::{NO_BUILT_IN_STORE, figure};
 use crate::backups::scheduled::{approach_backup, await_backup_without_scan};
 use crate::defragmenting::{await_unused_space, largest_mib, statuses};
 use crate::sim::{Bucket, DATA, Kind, Model, given, wait_until, wait_within};
@@ -35,8 +37,15 @@ const IDLE_TIME: Duration = Duration::from_secs(45);
 /// The client continues for this long after an operation, whose writes may still be on their way to the disk.
 const TRAILING_TIME: Duration = Duration::from_secs(3);
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(900);
-/// The results of a defragmentation vary widely, so the figures give their range over this many runs.
-const DEFRAGMENTATION_RUNS: usize = 3;
+/// The results of defragmentations, rolling restarts and restores vary widely, so the figures give their range over this
+/// many runs.
+const RUNS: usize = 3;
+
+/// The operations that the README shows.
+const DEFRAGMENTATION: &str = "`defrag_window`";
+const DEFRAGMENTATION_BY_HAND: &str = "baseline: `etcdctl defrag --cluster`";
+const ROLLING_RESTART: &str = "rolling restart";
+const ROLLING_RESTART_BY_HAND: &str = "baseline: rolling restart by hand";
 
 /// Restarts a member without the startup check, which etcd leaves off by default, and waits until it is healthy.
 const RESTART_WITH_DEFAULTS: &str =
@@ -49,30 +58,16 @@ const RESTART_WITH_DEFAULTS: &str =
     until etcdctl endpoint health 2>/dev/null; do [ $(date +%s) -lt $deadline ]; sleep 1; done
     cp -p /run/etcd.conf.yml $config";
 
-/// The headings of the client's figures, with their keys in its summary.
-const FIGURES: [(&str, &str); 7] = [
-    ("requests", "requests"),
-    ("failed", "failed"),
-    ("over 1 s", "slow"),
-    ("99th percentile (ms)", "p99_ms"),
-    ("maximum (ms)", "max_ms"),
-    ("outage (ms)", "outage_ms"),
-    ("elections", "elections"),
-];
-
 #[test]
 fn a_client_is_timed_during_each_kind_of_maintenance() {
     let mut table = Table::default();
-    let mut runs = Vec::new();
     // A member is defragmented only once in a window, so each run needs a new cluster.
-    for _ in 1..DEFRAGMENTATION_RUNS {
-        runs.push(Bench::filled(&deploy(3), &mut table).compare_defragmentations());
+    for _ in 1..RUNS {
+        Bench::filled(&deploy(3), &mut table).compare_defragmentations();
     }
     let model = &deploy(3);
     let mut bench = Bench::filled(model, &mut table);
-    runs.push(bench.compare_defragmentations());
-    figure("defragmentation", &headline(&Vec::from_iter(runs.iter().map(|run| &run.scheduled))));
-    figure("defragmentation, beside", &headline(&Vec::from_iter(runs.iter().map(|run| &run.baseline))));
+    bench.compare_defragmentations();
     figure("speed of the limited disk", &disk_speed(model));
     let leader = || model.raft_leader(&model.units("etcd"));
 
@@ -95,56 +90,18 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     approach_backup(model);
     bench.measure("scheduled full backup, with the wait for its start", || await_backup_without_scan(model));
     bench.measure("drill", || drop(model.run_action(&unit, &["verify-backup"])));
-    bench.measure("rolling restart", || await_healthy(model.configure("snapshot_count=10001"), 3));
-    let unit = leader();
-    bench.measure("baseline: rolling restart by hand", || restart_by_hand(model, &unit));
+    for run in 1..=RUNS {
+        let change = format!("snapshot_count={}", 10_000 + run);
+        bench.measure(ROLLING_RESTART, || await_healthy(model.configure(&change), 3));
+        let unit = leader();
+        bench.measure(ROLLING_RESTART_BY_HAND, || restart_by_hand(model, &unit));
+    }
     bench.measure("a fourth unit joins", || await_healthy(model.add_units(1), 4));
     table.publish("impact");
-}
-
-/// The figures of each run, by operation, in the order in which the operations first ran.
-#[derive(Default)]
-struct Table {
-    operations: Vec<Operation>,
-}
-
-struct Operation {
-    name: String,
-    /// Each run has one figure for each column.
-    runs: Vec<Vec<u64>>,
-}
-
-impl Table {
-    fn add(&mut self, name: &str, figures: Vec<u64>) {
-        match self.operations.iter_mut().find(|operation| operation.name == name) {
-            Some(operation) => operation.runs.push(figures),
-            None => self.operations.push(Operation { name: name.to_owned(), runs: vec![figures] }),
-        }
-    }
-
-    fn publish(&self, name: &str) {
-        let headings = FIGURES.map(|(heading, _)| heading);
-        let columns = [&["operation", "duration (s)"][..], &headings, &["peak memory (MiB)"]].concat();
-        tell(name, &columns, &self.rows());
-    }
-
-    fn rows(&self) -> Vec<Vec<String>> {
-        let mut rows = Vec::new();
-        for Operation { name, runs } in &self.operations {
-            let mut row = vec![name.clone()];
-            for column in 0..runs[0].len() {
-                row.push(range(runs.iter().map(|run| run[column]), |figure| figure.to_string()));
-            }
-            rows.push(row);
-        }
-        rows
-    }
-}
-
-/// The client's summaries of one run.
-struct Defragmentations {
-    scheduled: Value,
-    baseline: Value,
+    figure("defragmentation", &table.headline(DEFRAGMENTATION));
+    figure("defragmentation, beside", &table.headline(DEFRAGMENTATION_BY_HAND));
+    figure("rolling restart", &table.headline(ROLLING_RESTART));
+    figure("rolling restart, beside", &table.headline(ROLLING_RESTART_BY_HAND));
 }
 
 struct Bench<'a> {
@@ -161,17 +118,16 @@ impl<'a> Bench<'a> {
         bench
     }
 
-    fn compare_defragmentations(&mut self) -> Defragmentations {
+    fn compare_defragmentations(&mut self) {
         let model = self.model;
         self.add_unused_space();
         self.measure("idle", || std::thread::sleep(IDLE_TIME));
-        let scheduled = self.measure("`defrag_window`", || defragment_on_schedule(model));
+        self.measure(DEFRAGMENTATION, || defragment_on_schedule(model));
         assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
         model.reset("defrag_window").wait_idle("etcd");
-        let baseline = self.measure("baseline: `etcdctl defrag --cluster`", || {
+        self.measure(DEFRAGMENTATION_BY_HAND, || {
             model.etcdctl(FIRST_UNIT, "--command-timeout=5m defrag --cluster");
         });
-        Defragmentations { scheduled, baseline }
     }
 
     fn client_command(&self, command: &str, arguments: &str) -> String {
@@ -190,15 +146,15 @@ impl<'a> Bench<'a> {
     }
 
     /// Measures with all databases in the page cache, from which some hosts evict idle pages within minutes.
-    fn measure(&mut self, name: &str, operation: impl FnOnce()) -> Value {
+    fn measure(&mut self, name: &str, operation: impl FnOnce()) {
         for unit in self.model.units("etcd") {
             self.model.shell(&unit, &format!("cat {DATABASE} >/dev/null"));
         }
-        self.measure_as_is(name, operation)
+        self.measure_as_is(name, operation);
     }
 
-    /// Adds a run to the table, and returns the client's summary.
-    fn measure_as_is(&mut self, name: &str, operation: impl FnOnce()) -> Value {
+    /// Adds a run to the table.
+    fn measure_as_is(&mut self, name: &str, operation: impl FnOnce()) {
         let (duration, peak_mib, output) = with_limited_disks(self.model, || {
             let client = self.start_client();
             let (duration, peak_mib) = with_peak_memory(self.model, || seconds(operation));
@@ -210,11 +166,7 @@ impl<'a> Bench<'a> {
             self.model.shell(CLIENT_UNIT, "grep -v '^{' /run/load.log | uniq --check-chars=30 | head -n 60");
         let summary: Value = serde_json::from_slice(&output.stdout).expect(&log);
         eprintln!("{name}: {duration:.0} s, {summary}\n{log}");
-        let mut figures = vec![duration.round() as u64];
-        figures.extend(FIGURES.map(|(_, key)| summary[key].as_u64().unwrap()));
-        figures.push(peak_mib);
-        self.table.add(name, figures);
-        summary
+        self.table.add(name, Run { duration_s: duration.round() as u64, summary, peak_mib });
     }
 
     fn start_client(&self) -> Child {
@@ -228,7 +180,7 @@ impl<'a> Bench<'a> {
 
 /// A cluster whose disks do only the work that is being measured.
 fn deploy(members: u32) -> Model {
-    deploy_with(NEXT, members, &["quota_backend_bytes=4294967296", "backup_directory=none"])
+    deploy_with(NEXT, members, &["quota_backend_bytes=4294967296", NO_BUILT_IN_STORE])
 }
 
 fn deploy_with(kind: Kind, members: u32, options: &[&str]) -> Model {
@@ -340,17 +292,4 @@ fn evict_database(model: &Model, unit: &str) {
         let cached_bytes: u64 = model.shell(unit, &evict).trim().parse().unwrap();
         cached_bytes >> 20 < LIVE_MIB / 10
     });
-}
-
-fn headline(summaries: &[&Value]) -> String {
-    let figures = |key: &'static str| summaries.iter().map(move |summary| summary[key].as_u64().unwrap());
-    let failed = range(figures("failed"), |count| count.to_string());
-    let longest_s = range(figures("max_ms"), |ms| format!("{:.1}", ms as f64 / 1000.0));
-    format!("{failed} requests failed, longest wait {longest_s} s")
-}
-
-fn range(figures: impl Iterator<Item = u64> + Clone, show: fn(u64) -> String) -> String {
-    let lowest = show(figures.clone().min().unwrap());
-    let highest = show(figures.max().unwrap());
-    if lowest == highest { lowest } else { format!("{lowest} to {highest}") }
 }

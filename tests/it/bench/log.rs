@@ -1,8 +1,10 @@
 //! Compares the log, and what is rebuilt from it, with the least that the same work takes.
 
-use super::backups::{BY_HAND, MEMBER, UNIT, headline, restore, seconds, service_peak_mib, with_store};
+use super::backups::{BY_HAND, MEMBER, UNIT, restore, seconds, service_peak_mib, with_store};
 use super::footprint::peaks;
-use super::{COLUMNS, READING, RECORDING, alone, median, memory_only, row, tell, with_memory};
+use super::{
+    COLUMNS, NO_BUILT_IN_STORE, READING, RECORDING, alone, median, memory_only, row, tell, with_memory,
+};
 use crate::backups::{cluster, put};
 use crate::sim::{Bucket, Kind, Model, S3, given, run_script, wait_until};
 use crate::{NEWEST_ETCD, PRESENT};
@@ -26,9 +28,7 @@ const BARE_LOOP: &str = "scratch --unsafe-no-fsync --snapshot-count 10000 --max-
 
 #[test]
 fn a_restore_from_a_long_log_is_timed_beside_a_bare_loop() {
-    let rows = a_long_log();
-    headline("a million revisions", &rows[0]);
-    tell(READING, &COLUMNS, &rows);
+    tell(READING, &COLUMNS, &a_long_log());
 }
 
 #[test]
@@ -73,7 +73,12 @@ fn the_memory_of_listing_changes_is_measured_on_a_large_database() {
     let model = cluster(
         PRESENT,
         1,
-        &["quota_backend_bytes=4294967296", "backup_schedule=yearly", "snapshot_count=100"],
+        &[
+            "quota_backend_bytes=4294967296",
+            "backup_schedule=yearly",
+            "snapshot_count=100",
+            NO_BUILT_IN_STORE,
+        ],
     );
     model.settle(1);
     copy_load(&model, UNIT);

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::footprint::peaks;
-use super::{BACKUPS, COLUMNS, row, tell, with_memory};
+use super::{BACKUPS, COLUMNS, NO_BUILT_IN_STORE, row, tell, with_memory};
 use crate::PRESENT;
 use crate::sim::Model;
 use crate::snapshots::fill;
@@ -23,7 +23,7 @@ const BY_HAND: &str = "set -e; . /etc/profile.d/etcd.sh; etcdctl snapshot save /
 fn snapshots_are_timed_beside_etcdctl_and_gzip() {
     let model = Model::new(PRESENT);
     model.deploy_easyrsa();
-    model.deploy_etcd_with(1, &["--config", "quota_backend_bytes=4294967296"]);
+    model.deploy_etcd_with(1, &["--config", "quota_backend_bytes=4294967296", "--config", NO_BUILT_IN_STORE]);
     model.integrate("etcd", "easyrsa").settle(1);
     let mut there = 0;
     let rows = SIZES.map(|(size, times)| {
