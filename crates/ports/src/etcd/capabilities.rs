@@ -12,6 +12,7 @@ pub const WITHOUT_V2: Minor = Minor { major: 3, minor: 6 };
 /// The oldest patches from which etcd supports the upgrade to the next minor version. Source: etcd's upgrade guides.
 const UPGRADES_FROM: [Version; 2] = [
     // Earlier patches do not keep their members correctly in both the v2 store and the database.
+    // The guide now asks for 3.5.32, for two aids against v2 data that the charm does not need.
     Version { major: 3, minor: 5, patch: 26 },
     Version { major: 3, minor: 6, patch: 11 },
 ];
