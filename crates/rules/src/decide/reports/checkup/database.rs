@@ -127,8 +127,12 @@ pub(super) fn compaction(w: &World, measured: &Measured) -> Option<Finding> {
     if w.has_chosen_compaction() {
         return Finding::until_restarted(w);
     }
-    let problem = "old revisions will fill the database unless a client compacts them, as Kubernetes starts \
-        to do after a few minutes";
+    let danger = match w.default_compaction() {
+        Some(_) => "the default keeps a day of old revisions, which can fill a busy database",
+        None => "old revisions will fill the database",
+    };
+    let problem =
+        format!("{danger} unless a client compacts them, as Kubernetes starts to do after a few minutes");
     match &measured.kubernetes {
         Reading::Known(Kubernetes::Compacting) => None,
         Reading::Known(Kubernetes::NotCompacting) => Some(Finding::new(
