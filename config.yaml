@@ -332,5 +332,6 @@ options:
       Do not set this option to the key itself. If empty, encrypted backups can be decrypted only by an action whose
       `identity` parameter gives the location of a key.
 
-      While a backup store is configured, the key is copied to each unit's disk for the backup service, in a file that
-      only root can read. If you change or delete a key file, the copy follows by the next `update-status`.
+      While there is a backup store, including the built-in one, the key is copied to each unit's disk for the backup
+      service, in a file that only root can read. If you change or delete a key file, the copy follows by the next
+      `update-status`.

@@ -67,6 +67,7 @@ readings! {
     how_to_with_three_units: [
         "docs/how-to/change-options.md",
         "docs/how-to/full-database.md",
+        "docs/how-to/defragment.md",
         "docs/how-to/slow-cluster.md",
         "docs/how-to/reboot.md",
         "docs/how-to/scale.md",

@@ -65,7 +65,7 @@ reasons! {
         next: "run defrag local=true",
         flags: ThreatensCluster,
         help: "Unused space in the database file counts toward the quota. [Defragment the \
-            members](../how-to/full-database.md#defragment-automatically), and set `defrag_window`.";
+            members](../how-to/defragment.md), and set `defrag_window`.";
     NoAutoCompaction
         Active: "set auto_compaction_retention=1h too, unless a client compacts, as Kubernetes does",
         short: "auto_compaction_retention is not set",
