@@ -307,10 +307,10 @@ fn without_kubernetes_etcd_has_to_compact_by_itself() {
     scene.measured.kubernetes = Reading::Known(Kubernetes::NotCompacting);
     assert!(scene.told("compaction").ends_with("has the root role"), "no command enables compaction");
     scene.measured.kubernetes = Reading::Known(Kubernetes::Absent);
-    scene.w.peers.cluster.is_protected_by_default = false;
-    assert!(scene.told("compaction").contains("old revisions will fill the database"));
     scene.w.peers.cluster.is_protected_by_default = true;
     assert!(scene.told("compaction").contains("the default keeps a day of old revisions"));
+    scene.w.peers.cluster.is_protected_by_default = false;
+    assert!(scene.told("compaction").contains("old revisions will fill the database"));
     scene.set(json!({"auto_compaction_retention": "1h", "snapd_refresh": ""}));
     assert!(scene.told("compaction").ends_with("auto_compaction_retention=1h"));
     converge_files(&mut scene.w);
