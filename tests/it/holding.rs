@@ -34,7 +34,7 @@ fn assert_held(model: &Model) {
     assert!(told.starts_with("waiting Waiting for the old members on "), "{told}");
 }
 
-/// All other agents are busy. Just enough of them return to end the old quorum.
+/// All other agents are busy. They return one by one, until a single old member is left.
 fn writes_resume_once_the_old_members_have_no_quorum(model: &Model) {
     let units = model.units("etcd");
     let endpoints = model.etcdctl("etcd/0", "member list | cut -d, -f5 | tr -d '\\n'");
@@ -44,7 +44,7 @@ fn writes_resume_once_the_old_members_have_no_quorum(model: &Model) {
     let results = model.run_action("etcd/0", &["restore"]);
     let awaited = format!("Waiting for the old members on {} to stop", units[1..].join(" and "));
     assert!(results["restore"]["writes"].as_str().unwrap().starts_with(&awaited), "{results}");
-    for joined in 0..units.len() / 2 {
+    for joined in 0..units.len() - 2 {
         wait_until("the released units to join", || model.member_ids("etcd/0").len() > joined);
         assert_held(model);
         assert_eq!(model.get(units.last().unwrap(), "/state"), "discarded");

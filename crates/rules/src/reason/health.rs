@@ -145,7 +145,7 @@ reasons! {
         short: "Waiting for the old members on {units} to stop, which blocks writes"
             | "Waiting for the old members to stop, which blocks writes",
         help: "After a restore, each of the other units stops its old member in its next hook. The restored cluster \
-            accepts writes as soon as too few old members respond to form a quorum. If this status stays, check the \
+            accepts writes as soon as at most one old member responds. If this status stays, check the \
             Juju agents of the named units. After `alarm-disarm`, clients of the old members can still read the \
             discarded data until those members stop.";
     RestoreInterrupted { why: String, kept: String }

@@ -2,7 +2,7 @@
 //! So the restored cluster starts under a hold, which rejects its writes.
 //!
 //! Invariant: after the restored cluster's first write, the old one serves no linearizable read. The hold is lifted only
-//! once fewer old members respond than their quorum, or by an operator.
+//! once too few old members respond for any quorum that they could still form, or by an operator.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +15,10 @@ use crate::remedy::{Remedy, joined};
 use crate::step::Step;
 use crate::world::World;
 use crate::world::quorum::quorum;
+
+/// The old cluster's quorum falls as its units leave, which the fence does not prevent. It cannot fall below this,
+/// because the stopped member of the restoring unit remains a voter.
+const SMALLEST_OLD_QUORUM: usize = 2;
 
 /// The hold for a restore that fences this cluster. A cluster that is itself on hold passes that on.
 pub(super) fn plan(w: &World) -> Option<Hold> {
@@ -31,7 +35,10 @@ fn for_other_voters(w: &World) -> Option<Hold> {
     }
     // No hook stops a member without a unit, so that many fewer of the others complete the quorum.
     let without_unit = healthy.iter().filter(|voter| other_unit(w, voter).is_none()).count();
-    let needed = quorum.checked_sub(without_unit).filter(|needed| *needed > 0)?;
+    if without_unit >= quorum {
+        return None;
+    }
+    let needed = SMALLEST_OLD_QUORUM.saturating_sub(without_unit).max(1);
     // A voter that is down may return before its unit has run a hook.
     let awaited = voters.iter().filter_map(|voter| other_unit(w, voter)).map(UnitName::number).collect();
     Some(Hold { quorum: needed.try_into().ok()?, awaited })
@@ -119,7 +126,7 @@ mod tests {
         };
         assert_eq!((planned(1, &[]), planned(2, &[]), planned(3, &[2])), (None, None, None));
         assert_eq!(planned(3, &[0]), Some(Hold { quorum: 2, awaited: [1, 2].into() }));
-        assert_eq!(planned(5, &[4]), Some(Hold { quorum: 3, awaited: [1, 2, 3, 4].into() }));
+        assert_eq!(planned(5, &[4]), Some(Hold { quorum: 2, awaited: [1, 2, 3, 4].into() }));
     }
 
     #[test]
@@ -127,7 +134,7 @@ mod tests {
         let mut w = settled(0, &voters(5));
         w.peers.units.retain(|unit, _| unit.number() != 4);
         w.peers.expected.as_mut().unwrap().retain(|unit| unit.number() != 4);
-        assert_eq!(plan(&w), Some(Hold { quorum: 2, awaited: [1, 2, 3].into() }));
+        assert_eq!(plan(&w), Some(Hold { quorum: 1, awaited: [1, 2, 3].into() }));
     }
 
     #[test]
@@ -145,6 +152,7 @@ mod tests {
             "Waiting for the old members on etcd/1 and etcd/3 and etcd/4 to stop: they still serve the discarded data, so \
              the restored cluster rejects writes; to accept writes now: juju run etcd/0 alarm-disarm"
         );
+        w.etcd.silent_old_members.insert(w.unit.sibling(1));
         w.peers.units.retain(|unit, _| unit.number() != 3);
         assert_eq!(lift(&w), None, "a unit that this one has not seen yet may still serve");
         w.etcd.silent_old_members.insert(w.unit.sibling(4));

@@ -142,6 +142,22 @@ fn a_restore_may_be_killed_at_any_stage() {
     }
 }
 
+/// Each member that leaves the fenced cluster can lower the number of members that its quorum needs.
+#[test]
+fn a_hold_outlasts_the_quorum_of_an_old_cluster_that_shrinks() {
+    for (units, leaving) in [(4, &[1][..]), (5, &[1, 2])] {
+        for steps in 0..24 {
+            let mut ops = vec![Op::Restore(0), Op::Advance(0)];
+            ops.extend(leaving.iter().copied().map(Op::RemoveUnit));
+            ops.extend(std::iter::repeat_n(Op::Advance(0), steps));
+            ops.extend(leaving.iter().rev().copied().map(Op::Hook));
+            ops.extend(std::iter::repeat_n(Op::Advance(0), 24 - steps));
+            ops.push(Op::Write);
+            assert_eq!(play(units, &ops), Ok(()), "{units} units, which leave after {steps} steps");
+        }
+    }
+}
+
 #[test]
 fn a_recovery_of_the_quorum_may_be_killed_at_any_stage() {
     for steps in 0..24 {
