@@ -86,7 +86,12 @@ impl Usage {
     pub fn limit_bytes(&self) -> u64 {
         let available = self.disk.free_bytes + self.bytes() + self.disk.spool_bytes + self.logs.copies_bytes;
         let beyond_reserve = available.saturating_sub(self.disk.reserve_bytes);
-        (self.disk.total_bytes / 10).min(available / 4).min(beyond_reserve / 2)
+        self.highest_limit_bytes().min(available / 4).min(beyond_reserve / 2)
+    }
+
+    /// The limit on a disk with plenty of free space.
+    pub fn highest_limit_bytes(&self) -> u64 {
+        self.disk.total_bytes / 10
     }
 
     /// Fails if writing this many bytes would take some of the reserve.

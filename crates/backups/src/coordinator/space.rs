@@ -88,18 +88,20 @@ pub(super) struct RecentLimits {
 }
 
 impl RecentLimits {
-    /// Adds a measurement to the `known` ones.
-    fn with(known: Option<RecentLimits>, limit_bytes: u64, now: ServiceTime) -> RecentLimits {
-        match known {
-            Some(known) if now < known.period_began + LOWER_LIMIT_DELAY => {
-                RecentLimits { present_bytes: known.present_bytes.max(limit_bytes), ..known }
-            }
-            _ => RecentLimits {
-                period_began: now,
-                present_bytes: limit_bytes,
-                previous_bytes: known.map_or(0, |known| known.present_bytes),
-            },
+    /// The limits before the first measurement. A store may exist by then, as when a removed unit has left one on this
+    /// machine. Its earlier limit is unknown, so it gets the lowest one under which none of its history expires.
+    fn first(usage: Usage, now: ServiceTime) -> RecentLimits {
+        let needed_bytes = usage.bytes().div_ceil(TRIMMED_ABOVE_PERCENT) * 100;
+        let previous_bytes = needed_bytes.min(usage.highest_limit_bytes());
+        RecentLimits { period_began: now, present_bytes: 0, previous_bytes }
+    }
+
+    /// Adds a measurement.
+    fn with(self, limit_bytes: u64, now: ServiceTime) -> RecentLimits {
+        if now < self.period_began + LOWER_LIMIT_DELAY {
+            return RecentLimits { present_bytes: self.present_bytes.max(limit_bytes), ..self };
         }
+        RecentLimits { period_began: now, present_bytes: limit_bytes, previous_bytes: self.present_bytes }
     }
 
     fn highest_bytes(self) -> u64 {
@@ -135,8 +137,9 @@ impl Coordinator {
         self.space.survey = Some(Survey { start, logs, is_exhausted: false });
         self.note_disk(disk);
         // Between surveys the limit can seem too high, because deleted segments count both as stored and as free.
-        let limit_bytes = Usage { disk, logs }.limit_bytes();
-        self.saved.store.limits = Some(RecentLimits::with(self.saved.store.limits, limit_bytes, self.now()));
+        let usage = Usage { disk, logs };
+        let known = self.saved.store.limits.unwrap_or_else(|| RecentLimits::first(usage, self.now()));
+        self.saved.store.limits = Some(known.with(usage.limit_bytes(), self.now()));
     }
 
     pub fn note_uploaded(&mut self, segment: &Segment, bytes: u64) {
@@ -305,12 +308,13 @@ mod tests {
 
     /// The limit that applies after one measurement in each hour.
     fn applied(hourly: impl IntoIterator<Item = u64>) -> u64 {
-        let mut known = None;
+        let empty = Usage { disk: Disk::default(), logs: Logs::default() };
+        let mut known = RecentLimits::first(empty, ServiceTime::default());
         for (hour, limit_bytes) in (0..).zip(hourly) {
             let now = ServiceTime::default() + Duration::from_hours(hour);
-            known = Some(RecentLimits::with(known, limit_bytes, now));
+            known = known.with(limit_bytes, now);
         }
-        known.unwrap().highest_bytes()
+        known.highest_bytes()
     }
 
     #[test]

@@ -334,3 +334,11 @@ fn a_dispute_that_has_never_ended_is_reported_again_after_ten_minutes() {
     let deployment = Deployment { stores: 3, keep: 1, window: Duration::ZERO, ..THREE_UNITS };
     assert_true_with_timing(deployment, &[&first[..], &second].concat(), 1);
 }
+
+/// The service has no record of an earlier limit, as on a new unit whose machine has a removed unit's store.
+#[test]
+fn a_store_that_a_new_service_finds_on_a_full_disk_keeps_its_history() {
+    let deployment = Deployment { stores: 3, keep: 1, window: MINUTE, is_built_in: true, ..THREE_UNITS };
+    let faults = [busy(10), FillStores, Replace(0), Pass { ticks: 20, busy: 1 }];
+    assert_true_with_timing(deployment, &faults, 973_481_005_016);
+}
