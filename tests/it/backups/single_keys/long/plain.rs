@@ -4,7 +4,7 @@ use crate::backups::single_keys::*;
 
 #[test]
 fn many_plain_keys_come_back_under_by_role_and_can_be_taken_back() {
-    let model = cluster(PRESENT, 1, &[]);
+    let model = cluster(PRESENT, 1, &["backup_directory=none"]);
     model.settle(1);
     assert!(model.failing_action(UNIT, &["list-changes"]).contains("has no backup store"));
     model.shell(UNIT, FILL);
