@@ -79,16 +79,20 @@ impl Coordinator {
         })
     }
 
-    /// `None` if the cluster has the lost history after all, because only this unit's member had lacked it.
+    /// `None` if the cluster has the lost history after all, because only this unit's member had lacked it. Also `None`
+    /// if the store no longer has the lost writes, because their revision or time could then select other data.
     fn updated_reversion(&self, mut known: Reversion, source: &Source) -> Option<Reversion> {
         let Some(newest) = history::newest(source) else { return Some(known) };
         let has_lost_end = newest.has(known.timeline, known.end.revision);
         if has_lost_end && self.view().is_some_and(|view| view.lineage == Some(Lineage::Proved)) {
             return None;
         }
+        let lost = History::of(source, source.timeline(known.timeline)?);
+        if lost.last_restorable() < known.end.revision {
+            return None;
+        }
         // The last segments of the lost history may reach the store late.
-        let lost = source.timeline(known.timeline).map(|timeline| History::of(source, timeline));
-        if let Some(last) = lost.and_then(|lost| lost.chain(known.end.revision).last()) {
+        if let Some(last) = lost.chain(known.end.revision).last() {
             known.end = last.last;
         }
         // Several units may each have begun a timeline, and a restore considers all that share the backup. Such a timeline

@@ -342,3 +342,12 @@ fn a_store_that_a_new_service_finds_on_a_full_disk_keeps_its_history() {
     let faults = [busy(10), FillStores, Replace(0), Pass { ticks: 20, busy: 1 }];
     assert_true_with_timing(deployment, &faults, 973_481_005_016);
 }
+
+/// A lagging unit continues an earlier timeline beyond the lost revision, and then the lost history expires.
+#[test]
+fn no_restore_is_advised_once_the_lost_writes_have_left_the_store() {
+    let lagging = [MoveLeader(1), Calm, Lag(1), busy(31)];
+    let set_back = [SetBack(11, 5), Pass { ticks: 45, busy: 5 }, SetBack(1, 3), Calm];
+    let deployment = Deployment { keep: 2, window: MINUTE, ..THREE_UNITS };
+    assert_true_with_timing(deployment, &[&lagging[..], &set_back].concat(), 0);
+}

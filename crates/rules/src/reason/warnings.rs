@@ -243,7 +243,7 @@ reasons! {
             recovery. The machines' disks or the etcd snap were probably reverted. Run the command in the status, \
             which names a revision or a time, and then [restore](../how-to/restore.md) if you need the lost writes \
             more than those made since. Otherwise restart all clients, which may have cached the lost writes. The \
-            warning ends after a day.";
+            warning ends after a day, or once the store no longer has the lost writes.";
     Backups { trouble: BackupTrouble }
         Active: "backups: {trouble}",
         short_from: trouble.short().prefixed("backups: "),
