@@ -262,6 +262,8 @@ fn only_a_full_store_ends_the_delay_of_a_lower_retention(model: &Model) {
 
 fn the_log_waits_through_a_restart_a_compaction_and_the_removal_of_the_store(model: &Model) {
     store(model, "first 1");
+    // A hook records that the share has replaced the built-in store, which would otherwise resume after the reset.
+    model.check(UNIT);
     model.shell(
         UNIT,
         "systemctl stop etcd-backup; rm -r /run/etcd-backup; mkdir /srv/away; mount --bind /srv/b /srv/away",
