@@ -52,7 +52,18 @@ pub(crate) fn is_excluded(histories: &[History<'_>], plan: &Plan) -> bool {
 fn rivals(histories: &[History<'_>], plan: &Plan) -> impl Iterator<Item = Plan> {
     let others = histories.iter().filter(|other| other.id() != plan.timeline);
     let sharing = others.filter(|other| other.fulls.contains(&plan.full));
-    sharing.filter_map(|other| plan::to_revision(other, plan.revision, Some(plan.full.id)).ok())
+    sharing.filter_map(|other| {
+        plan::to_revision(other, plan.revision, Some(plan.full.id)).ok().or_else(|| beyond_hole(other, plan))
+    })
+}
+
+/// What is left of the other history's plan if its change log has a hole before the revision. That history can no longer
+/// be restored, but the revision may still be meant as one of its own.
+fn beyond_hole(other: &History<'_>, plan: &Plan) -> Option<Plan> {
+    let has_revision =
+        |segment: &Segment| (segment.first.revision..=segment.last.revision).contains(&plan.revision);
+    let last = other.segments().find(has_revision)?;
+    Some(Plan { source: plan.source.clone(), timeline: other.id(), segments: vec![last], ..*plan })
 }
 
 /// The fingerprints in the names of the plan's segments, up to its revision.
@@ -110,5 +121,16 @@ pub(crate) mod tests {
         assert_eq!(refused(&other_cuts, 10, false), [0; 0], "nothing is known");
         assert_eq!(refused(&other_cuts, i64::MAX, true), [0; 0], "a takeover has recorded them twice");
         assert_eq!(refused(&[(7, 8), (9, 14)], 7, false), [8, 9, 10, 11, 12], "the names differ");
+    }
+
+    #[test]
+    fn a_hole_in_one_history_does_not_make_its_later_revisions_select_the_other() {
+        let outcome = |differs_from| {
+            let source = branched(&[(7, 8), (11, 12)], differs_from);
+            let histories = history::all(&source);
+            check(&histories, &plan::of_revision(&histories, 12, None).unwrap(), &Digests::new())
+        };
+        assert!(matches!(outcome(10), Err(Unavailable::AmbiguousRevision { revision: 12, .. })));
+        assert!(outcome(i64::MAX).is_ok());
     }
 }
