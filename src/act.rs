@@ -34,7 +34,7 @@ mod upgrade;
 mod warning;
 
 use anyhow::Result;
-pub(crate) use backups::{await_backup_report, recheck_refused_store, tell_service};
+pub(crate) use backups::{await_backup_report, is_store_paused, recheck_refused_store, tell_service};
 pub use comparing::compare_before;
 pub use config_change::reopen;
 pub(crate) use defragment::own_member as defragment_own_member;

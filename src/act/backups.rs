@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_backups::service::state_file;
 use etcd_charm_ports::clock;
 use etcd_charm_ports::host::{self, directory, files, record};
 use etcd_charm_ports::paths::backups::{
@@ -25,6 +26,13 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(REPORT_TIMEOUT_S);
 /// Waits for a report that meets the condition. After a timeout, the next `update-status` corrects the status.
 pub(crate) async fn await_backup_report(condition: impl Fn(&BackupReport) -> bool) {
     let _ = insist(REPORT_TIMEOUT, async || observe::backup_report().filter(&condition).ok_or(())).await;
+}
+
+/// Whether this unit's built-in store records nothing at present. On a disk without any free space, the service cannot
+/// save its state, and only its report in `/run` shows the pause.
+pub(crate) fn is_store_paused() -> bool {
+    let is_reported = observe::backup_report().is_some_and(|report| report.is_paused(clock::now_s()));
+    is_reported || state_file::read(Path::new(WORK)).is_paused()
 }
 
 /// Asks the backup service to list the store again. Without that its report is only outdated for some seconds, so a

@@ -13,7 +13,7 @@ use etcd_charm_ports::paths::backups::{SETTINGS, WORK};
 use etcd_charm_ports::retry::poll;
 use etcd_charm_rules::world::backups::Settings;
 
-use super::tell_service;
+use super::{is_store_paused, tell_service};
 
 /// etcd removes old revisions in batches, with shorter pauses than this between them.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -28,7 +28,7 @@ pub(crate) async fn await_recording(revision: i64, show_wait: impl AsyncFnOnce()
     let Ok(settings) = record::read::<Settings>(SETTINGS) else { return false };
     let may_compact = || {
         let saved = state_file::read(Path::new(WORK));
-        saved.is_paused() || saved.position.is_some_and(|(_, tip)| tip.revision >= revision)
+        saved.position.is_some_and(|(_, tip)| tip.revision >= revision) || is_store_paused()
     };
     if !settings.is_some_and(|settings| settings.has_log()) || may_compact() {
         return true;

@@ -31,7 +31,7 @@ pub(crate) use self::create::Create;
 pub(super) use self::create::create;
 use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
-use crate::act::tell_service;
+use crate::act::{is_store_paused, tell_service};
 
 /// The error for a unit that has no store, with its remedy.
 #[derive(Debug, thiserror::Error)]
@@ -55,7 +55,7 @@ pub(super) struct Opened<'a> {
 impl Opened<'_> {
     /// Whether the cluster's last writes are on their way to the store, so that waiting for them can succeed.
     pub fn is_recording(&self) -> bool {
-        self.settings.has_log() && !elsewhere::is_paused()
+        self.settings.has_log() && !is_store_paused()
     }
 
     pub fn of<'a>(host: &'a Host, unit: &UnitName) -> Result<Opened<'a>> {

@@ -19,6 +19,7 @@ use super::backups::{Opened, scratch_dir};
 use super::report::Report;
 use super::restore::stored::StoredState;
 use super::snapshot::target::telling;
+use crate::act::is_store_paused;
 
 const NAME: &str = "list-changes";
 const PAUSED: &str = "WARNING: this unit's built-in store is paused for lack of space, so the log lacks the latest changes. Run the health action to see what to do.";
@@ -84,7 +85,7 @@ async fn list(asked: &Request<'_>, given: &Parameters, query: &Query, tools: &To
         };
         let mut listing =
             list_changes::run(reader, &source, living.map(|it| it.revision), query, &commands).await?;
-        if living.is_some() && elsewhere::is_paused() {
+        if living.is_some() && is_store_paused() {
             listing.lines.insert(0, PAUSED.to_owned());
         }
         let line = other_units(asked, &source, query, &listing);

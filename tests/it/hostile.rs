@@ -316,6 +316,7 @@ fn all_end(model: &Model, unit: &str, rows: Rows) {
         let begun = Instant::now();
         let (results, failure) = model.action(unit, words);
         assert_at_most(BOUND, begun.elapsed(), &words.join(" "));
+        assert!(!results.to_string().contains("may now have a gap"), "{words:?}: {results}");
         match (end, failure) {
             (Well, failure) => assert_eq!(failure, None, "{words:?}: {results}"),
             (Failed(_), None) => panic!("{words:?} succeeded: {results}"),

@@ -20,6 +20,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{NoStore, Opened, settings};
+use crate::act::is_store_paused;
 use crate::actions::report::WithNext;
 
 /// Which part of the history this unit's store lacks.
@@ -154,14 +155,9 @@ impl Holders {
     }
 }
 
-/// Whether this unit's built-in store records nothing at present.
-pub(crate) fn is_paused() -> bool {
-    state_file::read(Path::new(WORK)).is_paused()
-}
-
 /// Whether this unit's built-in store lacks recent writes because it was paused.
 pub(crate) fn was_paused() -> bool {
-    state_file::read(Path::new(WORK)).was_paused()
+    is_store_paused() || state_file::read(Path::new(WORK)).was_paused()
 }
 
 /// The parameters that differ from their defaults, each after a blank; `None` if nobody could type one of them. The

@@ -72,8 +72,7 @@ impl BackupService {
 
     /// Whether the service reports that the built-in store is paused for lack of space.
     pub fn is_paused(&self, now_s: u64) -> bool {
-        let report = self.report.as_ref();
-        report.is_some_and(|report| report.is_fresh(now_s) && report.problem == BackupProblem::Paused)
+        self.report.as_ref().is_some_and(|report| report.is_paused(now_s))
     }
 
     /// The refusal of a store that has never worked with the present settings.
@@ -327,6 +326,11 @@ impl BackupReport {
     /// Whether the operator has to be warned even if the backups work.
     pub fn has_notice(&self) -> bool {
         self.pending_retention.is_some() || self.lost_writes.is_some()
+    }
+
+    /// Whether this report is recent, and says that the built-in store is paused.
+    pub fn is_paused(&self, now_s: u64) -> bool {
+        self.is_fresh(now_s) && self.problem == BackupProblem::Paused
     }
 
     /// Whether this report is recent enough to show that the service still works.
