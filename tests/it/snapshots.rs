@@ -174,9 +174,11 @@ mod long {
         fill(&model, 0..VALUES, NOISE);
         eprintln!("filled in {:.1?}", begun.elapsed());
 
-        // The largest size of any dispatch process so far, checked ten times a second.
+        // The largest size of the action so far, checked ten times a second. The backup service has the same name.
         let watch = "while [ ! -e /tmp/over ]; do \
-                   for p in $(pgrep -x dispatch); do grep VmHWM /proc/$p/status; done; sleep 0.1; \
+                   for p in $(pgrep -a -x dispatch | grep -v ' backups$' | cut -d ' ' -f 1); do \
+                     grep VmHWM /proc/$p/status; \
+                   done; sleep 0.1; \
                  done 2>/dev/null | sort -n -k 2 | tail -n 1";
         let watch = model.start(&["ssh", "etcd/0", watch]);
         let begun = Instant::now();
