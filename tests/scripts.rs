@@ -131,13 +131,17 @@ impl Pages {
     }
 
     fn reset(&self) {
-        let copy = format!("cp -r --parents scripts README.md docs/figures.md {}", self.folder().display());
+        let files = "scripts README.md docs/figures.md docs/failed-scenarios.tsv";
+        let copy = format!("cp -r --parents {files} {}", self.folder().display());
         assert!(self.0.run(&copy).is_success);
     }
 
     fn text(&self) -> String {
         let read = |page| fs::read_to_string(self.folder().join(page)).unwrap();
-        read("README.md") + &read("docs/figures.md")
+        let text = read("README.md") + &read("docs/figures.md");
+        // A reader sees the failures as a part of the figure before them.
+        let joint = |target| format!("<!-- end --><!-- measured: failures of make {target} -->");
+        text.replace(&joint("faults"), "").replace(&joint("bench"), "")
     }
 
     /// Returns the pages' new text. A partial run has an empty description.
@@ -158,10 +162,10 @@ fn a_repeated_scenario_replaces_only_its_own_result() {
     assert_eq!(record("a::one\t5\t0\n", ""), original, "there is no complete run yet");
 
     let complete = "a::one\t100\t0\na::two\t7\t0\na::two\tFAILED\na::three\tFAILED\n";
-    assert!(record(complete, "some-run").contains(">0 of 107 in 2 scenarios; 2 more FAILED<"));
-    assert!(record("a::two\t20\t0\n", "").contains(">0 of 120 in 2 scenarios; 1 more FAILED<"));
-    assert!(record("a::three\t3\t0\n", "").contains(">0 of 123 in 3 scenarios<"));
-    assert!(record("a::one\tFAILED\n", "").contains(">0 of 23 in 2 scenarios; 1 more FAILED<"));
+    assert!(record(complete, "some-run").contains(">0 of 107 in 2 scenarios; 2 scenarios FAILED<"));
+    assert!(record("a::two\t20\t0\n", "").contains(">0 of 120 in 2 scenarios; 1 scenario FAILED;"));
+    assert!(record("a::three\t3\t0\n", "").contains(">0 of 123 in 3 scenarios; 2 scenarios failed, and"));
+    assert!(record("a::one\tFAILED\n", "").contains(">0 of 23 in 2 scenarios; 1 scenario FAILED;"));
 
     pages.reset();
     assert_eq!(record("a::one\t5\t0\n", ""), original, "the pages show another run");
@@ -177,8 +181,21 @@ fn the_figures_say_which_scenarios_failed_before_they_passed() {
     let one_fixed = ">some-run; 1 scenario FAILED; 1 scenario failed, and passed after a fix<";
     assert!(record("a::two\t20\t0\n", "").contains(one_fixed));
     let all_fixed =
-        ">some-run; 2 scenarios failed, and passed after a fix; 1 scenario passed, and ran again later<";
+        ">some-run; 1 scenario passed, and ran again later; 2 scenarios failed, and passed after a fix<";
     assert!(record("a::three\t3\t0\na::one\t90\t0\n", "").contains(all_fixed));
+    assert!(record("a::one\t1\t0\n", "next-run").contains(">next-run<"));
+}
+
+#[test]
+fn another_checkout_records_only_that_a_failed_scenario_has_passed() {
+    let pages = Pages::new();
+    let record = |rows, description| pages.record("faults", rows, description);
+    let published = record("a::one\t100\t0\na::two\tFAILED\na::three\tFAILED\n", "some-run");
+    fs::remove_dir_all(pages.folder().join("target")).unwrap();
+
+    assert_eq!(record("a::one\tFAILED\na::two\t7\t0\na::two\tFAILED\na::four\t1\t0\n", ""), published);
+    let one_fixed = ">0 of 100 in 1 scenarios; 1 scenario FAILED; 1 scenario failed, and passed after a fix<";
+    assert!(record("a::two\t20\t0\n", "").contains(one_fixed));
 }
 
 #[test]
