@@ -100,6 +100,9 @@ pub struct UnitPortTrust {
     pub keeps_old_server_key: bool,
     /// The server CA and the single certificates that the server trusts only until that restart.
     pub dropping: Trust,
+    /// The epoch of the access list that the unit has seen; `None` until a grant on `etcd-client` has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen_epoch: Option<u64>,
     /// What all members must trust for the sake of this unit or its clients.
     pub needed: Trust,
     /// The CAs of the pairs that the unit hands to related applications, and of previous pairs that they may still use.

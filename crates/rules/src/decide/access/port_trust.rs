@@ -267,6 +267,7 @@ pub(crate) fn to_publish(w: &World) -> Option<UnitPortTrust> {
         is_restart_due: w.host.server.restart_due.is_some(),
         keeps_old_server_key: w.keeps_old_server_key(),
         dropping: trust::dropping(w),
+        seen_epoch: trust::epoch_to_acknowledge(&access),
         needed: needs(w, &access, None),
         handed,
         told_s: delay.map(|delay| delay.since_s),

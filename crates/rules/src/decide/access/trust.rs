@@ -52,10 +52,19 @@ pub(super) fn has_singles(trust: &Trust) -> bool {
     trust.iter().any(|anchor| matches!(anchor, Anchor::Single(_)))
 }
 
-/// Whether it is certain that no running server trusts a single certificate.
-pub(crate) fn has_no_singles(w: &World) -> bool {
+/// The epoch with which a unit confirms that it has seen the end of every grant on `etcd-client`; `None` if none has ended.
+pub(super) fn epoch_to_acknowledge(access: &AccessList) -> Option<u64> {
+    (!access.withdrawn.is_empty()).then_some(access.epoch)
+}
+
+/// Whether it is certain that no running server trusts a single certificate, or is about to. A unit that has not seen the
+/// end of a grant may be in a hook that still acts on it.
+pub(crate) fn has_no_singles(w: &World, access: &AccessList) -> bool {
     let has_dropped = |port_trust: &UnitPortTrust| {
-        port_trust.are_known() && !port_trust.is_restart_due && !has_singles(&port_trust.trusted)
+        port_trust.are_known()
+            && port_trust.seen_epoch >= epoch_to_acknowledge(access)
+            && !port_trust.is_restart_due
+            && !has_singles(&port_trust.trusted)
     };
     let here = !has_singles(&w.host.tls.port_trust.record.trust) && w.host.server.restart_due.is_none();
     here && who_does_not(w, |peer| has_dropped(&peer.port_trust)).is_none()

@@ -75,7 +75,7 @@ pub(crate) fn sync_with_grants(w: &World, access_list: &AccessList) -> Option<Ne
         true => changes_to_enforce(w, access, access_list, users),
         false if users.roles.keys().all(|role| role == RELEASED) => Vec::new(),
         // With users and roles off, a single certificate could do everything.
-        false if trust::has_no_singles(w) => vec![changes_to_take_back(access_list, users)],
+        false if trust::has_no_singles(w, access_list) => vec![changes_to_take_back(access_list, users)],
         // Until they are turned off, a client without a user could do nothing.
         false if users.is_on && are_managed(users) => changes_per_user(access, access_list, users),
         false => Vec::new(),

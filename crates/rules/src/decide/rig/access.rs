@@ -247,6 +247,14 @@ fn a_client_stays_restricted_if_the_secret_is_lost_after_a_failed_hook() {
 }
 
 #[test]
+fn users_stay_on_while_a_running_hook_is_about_to_trust_a_consumer() {
+    use Op::*;
+    let ops = [Authority("own"), Relate(3), Settle, ByRole(true), Restore, Advance(1), ByRole(false)];
+    assert_eq!(play(1, &ops), Ok(()));
+    assert_eq!(play(1, &[&[Upgrade], &ops[..]].concat()), Ok(()));
+}
+
+#[test]
 fn exactly_those_get_in_who_should() {
     let cases = (0..4usize, prop::collection::vec(ops(), 0..50));
     explore(Effort { cases: 40, max_shrink_iters: 300 }, cases, |(start, ops)| play(start, &ops));
