@@ -162,7 +162,7 @@ impl Agent {
             is_failed && model.is_enabled("automatically-retry-hooks")
         });
         let retry_at = self.retry_at.filter(|_| retries && !due.retry);
-        let update_status_at = Some(self.update_status_at).filter(|_| !due.update_status);
+        let update_status_at = (!due.update_status).then_some(self.update_status_at);
         retry_at.into_iter().chain(update_status_at).min()
     }
 

@@ -19,7 +19,7 @@ pub(super) fn get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
     let found = call.store.read(|model| {
         let instance = model.storage.get(&id)?;
         let is_own = instance.unit.as_deref() == Some(call.context.unit.as_str());
-        Some((instance.kind, instance.location.clone()?)).filter(|_| is_own)
+        is_own.then_some((instance.kind, instance.location.clone()?))
     });
     let Some((kind, location)) = found else {
         return Err(match given {

@@ -54,8 +54,8 @@ async fn write(client: &mut KvClient, number: u64) -> Result<i64> {
     let mut value = [b'x'; 1000];
     let words =
         (1..).map(|step: u64| (number * 64 + step).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29));
-    for (part, word) in value[..320].chunks_exact_mut(8).zip(words) {
-        part.copy_from_slice(&word.wrapping_mul(word | 1).to_le_bytes());
+    for (part, word) in value[..320].as_chunks_mut::<8>().0.iter_mut().zip(words) {
+        *part = word.wrapping_mul(word | 1).to_le_bytes();
     }
     let put = TxnOp::put(format!("load/{}", number % 50_000), value, None);
     Ok(client.txn(Txn::new().and_then([put])).await?.header().map_or(0, |header| header.revision()))

@@ -90,18 +90,17 @@ pub fn why_not_open(world: &World, before: &Heard, now: &Heard) -> Option<String
     };
     let is_back = |unit: &UnitName| now.there.contains(unit) && !before.there.contains(unit);
     let members = world.peers.visible().filter(|(_, peer)| peer.record.was_member() || peer.unread.is_some());
-    let why = if world.members().is_some() {
-        "the other members have a quorum again: run the health action".to_owned()
-    } else if let Some(unit) = members.map(|(unit, _)| unit).find(|unit| is_back(unit) || has_moved(unit)) {
-        format!(
+    if world.members().is_some() {
+        return Some("the other members have a quorum again: run the health action".to_owned());
+    }
+    if let Some(unit) = members.map(|(unit, _)| unit).find(|unit| is_back(unit) || has_moved(unit)) {
+        return Some(format!(
             "{unit} has come back in the meantime: if the cluster still has no quorum, run this action again"
-        )
-    } else {
-        #[cfg(any(test, feature = "testing"))]
-        crate::decide::rig::check::actions::enforce_opening(world, now);
-        return None;
-    };
-    Some(why)
+        ));
+    }
+    #[cfg(any(test, feature = "testing"))]
+    crate::decide::rig::check::actions::enforce_opening(world, now);
+    None
 }
 
 /// What the operator does once the quorum is recovered.

@@ -324,7 +324,7 @@ pub(super) fn gather(w: &mut World, scene: &Scene) {
 fn own_server(w: &World, scene: &Scene, own: Listed) -> OwnServer {
     let me = member(scene.own, matches!(own, Listed::Learner));
     let open = |cluster: ClusterId| {
-        let raft_leader = Some(MemberId(100)).filter(|_| scene.machine.has_quorum);
+        let raft_leader = scene.machine.has_quorum.then_some(MemberId(100));
         OwnServer::Answering(Box::new(etcd_charm_ports::etcd::MemberStatus {
             cluster,
             raft_leader,

@@ -283,7 +283,7 @@ fn gone() -> StepError {
 /// A server through which the cluster is changed: this unit's own if it votes, otherwise another's.
 pub(super) fn cluster(model: &Model, number: Machine, w: &World) -> Result<Machine, StepError> {
     let votes = matches!(&w.etcd.own_server, OwnServer::Answering(own) if !own.learner && Some(own.cluster) == w.cluster());
-    let own = Some(number).filter(|_| votes && model.servers.quorum_of(number).is_some());
+    let own = (votes && model.servers.quorum_of(number).is_some()).then_some(number);
     let found = own.or_else(|| another_voter(model, w));
     let found = found.ok_or_else(|| StepError::Retry("no member proves a quorum".into()))?;
     let is_denied = model.servers.quorum_of(found).is_some_and(|(_, disk)| disk.is_locked_out());
