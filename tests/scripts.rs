@@ -57,7 +57,8 @@ impl Machine {
         let copy = self.0.path().display();
         fs::write(self.0.path().join("os-release"), os_release).unwrap();
         self.run(&format!(
-            "cp -r scripts Cargo.toml {copy} && sed -i 's#/etc/os-release#{copy}/os-release#' {copy}/scripts/needs/* && \
+            "cp -r scripts Cargo.toml .python-version {copy} && \
+             sed -i 's#/etc/os-release#{copy}/os-release#' {copy}/scripts/needs/* && \
              {copy}/scripts/setup lint"
         ))
     }

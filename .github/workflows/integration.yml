@@ -22,7 +22,7 @@ jobs:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
-      - uses: ./.github/actions/cache
+      - uses: ./.github/actions/prepare
         with:
           name: integration
       - name: Create a key for juju scp

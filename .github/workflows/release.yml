@@ -26,7 +26,7 @@ jobs:
           persist-credentials: false
           # Some scenarios refresh from earlier releases.
           fetch-depth: 0
-      - uses: ./.github/actions/cache
+      - uses: ./.github/actions/prepare
         with:
           name: ${{ matrix.target }}
       # A release must not fail by chance. The other runs draw new seeds, and print them.

@@ -25,6 +25,14 @@ check_rust() {
         die "cannot build with Rust $found: version $wanted or later is needed (rustup update)"
 }
 
+# The Python for tools from PyPI. A later one does not work: the pygit2 that charmcraft accepts has no build for 3.15.
+python=python$(cat .python-version)
+
+need_python() {
+    local missing="$python on the PATH, with its module venv (https://www.python.org)"
+    [[ ${lacking[*]} == *"$missing"* ]] || "$python" -c 'import ensurepip' 2>/dev/null || lacks "$missing"
+}
+
 # Succeeds if the system has these programs. juju-sim's machines do not see a user's own, so the PATH is theirs.
 in_system() (PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin hash "$@")
 
@@ -42,7 +50,6 @@ has() {
         nftables) in_system nft ;;
         procps) in_system pkill ;;
         protobuf-compiler) hash protoc ;;
-        python3-venv) python3 -c 'import ensurepip' ;;
         squashfs-tools) in_system mksquashfs unsquashfs ;;
         systemd-container) in_system systemd-nspawn ;;
         util-linux) in_system blkid findmnt nsenter unshare ;;
@@ -64,7 +71,6 @@ purpose_of() {
         nftables) echo nft ;;
         procps) echo pkill ;;
         protobuf-compiler) echo protoc ;;
-        python3-venv) echo "Python's module venv" ;;
         squashfs-tools) echo "mksquashfs and unsquashfs" ;;
         systemd-container) echo systemd-nspawn ;;
         util-linux) echo "blkid, findmnt, nsenter and unshare" ;;

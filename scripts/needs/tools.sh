@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # For scripts/setup: the pinned programs and libraries that the longer tests and a release need. All of them stay in .cache.
 
-readonly charmcraft_version=4.5.0
+readonly charmcraft_version=4.6.0
 # conda-forge's package with Kubernetes' API server for x86-64, and its SHA-256.
 readonly kubernetes_package="kubernetes-server ==1.34.3 h6950dcc_0"
 readonly kubernetes_sum=631a0431adb3dde7c9599b4dc0f8b8b2c53d2c7bb3b1dc558f66adef0024c907
@@ -41,20 +41,20 @@ readonly deny_sum=2fde7b941f0dbffabd1bbf73bd28bc7f68b122b3aa096fb8da26feca76000c
 # It writes a release's bill of materials.
 readonly cyclonedx_version=0.5.10
 # Microsoft's emulator of Azure Storage. The day pins its dependencies.
-readonly azurite_version=3.35.0 azurite_day=2026-12-28
+readonly azurite_version=3.38.0 azurite_day=2027-01-07
 # The version of PyPI's client for conda channels, so that the machine needs no conda.
-readonly rattler_version=0.28.0
+readonly rattler_version=0.30.2
 
 install_python_tools() {
     local venv="$cache/python"
-    python3 -m venv --clear "$venv"
+    "$python" -m venv --clear "$venv"
     "$venv/bin/pip" install --quiet --disable-pip-version-check --requirement scripts/requirements.txt ||
         die "cannot install the tools of scripts/requirements.txt from PyPI: see pip's message above"
     cp scripts/requirements.txt "$venv/.requirements"
 }
 
 need_python_tools() {
-    need_packages python3-venv
+    need_python
     [ "$(cat scripts/requirements.txt)" = "$(cat "$cache/python/.requirements" 2>/dev/null)" ] ||
         plan "the tools of scripts/requirements.txt in .cache/python, from PyPI" install_python_tools
 }
@@ -89,16 +89,14 @@ need_charm_libraries() {
 
 install_charmcraft() {
     local venv="$cache/venv"
-    python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))' ||
-        die "cannot install charmcraft: it needs Python 3.10 or later, this is $(python3 --version)"
-    python3 -m venv --clear "$venv"
+    "$python" -m venv --clear "$venv"
     "$venv/bin/pip" install --quiet --disable-pip-version-check "charmcraft==$charmcraft_version" ||
         die "cannot install charmcraft $charmcraft_version from PyPI: see pip's message above"
     echo "$charmcraft_version" >"$venv/.charmcraft"
 }
 
 need_charmcraft() {
-    need_packages python3-venv
+    need_python
     [ "$(cat "$cache/venv/.charmcraft" 2>/dev/null)" = "$charmcraft_version" ] ||
         plan "charmcraft $charmcraft_version in .cache/venv, from PyPI" install_charmcraft
 }
@@ -107,7 +105,7 @@ need_charmcraft() {
 fetch_from_conda() {
     local venv="$scratch/rattler"
     if [ ! -d "$venv" ]; then
-        python3 -m venv "$venv"
+        "$python" -m venv --clear "$venv"
         "$venv/bin/pip" install --quiet --disable-pip-version-check "py-rattler==$rattler_version" ||
             die "cannot install py-rattler $rattler_version from PyPI: see pip's message above"
     fi
@@ -122,7 +120,7 @@ need_from_conda() {
     if [ "$(uname -m)" != x86_64 ]; then
         say "$name is pinned only for x86-64: the tests that need it are left out here"
     elif [ "$(cat "$cache/$name/.sum" 2>/dev/null)" != "$sum" ]; then
-        need_packages python3-venv
+        need_python
         plan "$package in .cache/$name, from conda-forge" "$@"
     fi
 }
@@ -221,10 +219,10 @@ install_azurite() {
 need_azurite() {
     if [ "$(cat "$cache/azurite/.version" 2>/dev/null)" = "$azurite_version" ]; then
         return 0
-    elif hash node npm 2>/dev/null && is_at_least "$(node --print process.versions.node)" 20; then
+    elif hash node npm 2>/dev/null && is_at_least "$(node --print process.versions.node)" 26; then
         plan "Azurite $azurite_version in .cache/azurite, from npm" install_azurite
     else
-        lacks "Node.js 20 or later with npm (https://nodejs.org), for Azurite"
+        lacks "Node.js 26 or later with npm (https://nodejs.org), for Azurite"
     fi
 }
 
@@ -242,7 +240,7 @@ build_impact_tools() {
 
 need_impact_tools() {
     local recipe
-    need_packages python3-venv
+    need_python
     recipe=$(cat tests/impact/{*.go,go.mod,go.sum} | sha256sum)
     [ "$(cat "$cache/impact/.recipe" 2>/dev/null)" = "$recipe" ] ||
         plan "the tools of the impact benchmark in .cache/impact, built with Go" build_impact_tools "$recipe"
