@@ -35,7 +35,7 @@ fn assert_held(model: &Model) {
 }
 
 /// All other agents are busy. They return one by one, until a single old member is left.
-fn writes_resume_once_the_old_members_have_no_quorum(model: &Model) {
+fn writes_resume_once_a_single_old_member_is_left(model: &Model) {
     let units = model.units("etcd");
     let endpoints = model.etcdctl("etcd/0", "member list | cut -d, -f5 | tr -d '\\n'");
     let mut client = model.start(&["ssh", "etcd/0", &format!("endpoints='{}'; {CLIENT}", endpoints.trim())]);
@@ -47,7 +47,9 @@ fn writes_resume_once_the_old_members_have_no_quorum(model: &Model) {
     for joined in 0..units.len() - 2 {
         wait_until("the released units to join", || model.member_ids("etcd/0").len() > joined);
         assert_held(model);
-        assert_eq!(model.get(units.last().unwrap(), "/state"), "discarded");
+        let has_old_quorum = busy.len() > units.len() / 2;
+        let read = if has_old_quorum { "/state" } else { "/state --consistency=s" };
+        assert_eq!(model.get(units.last().unwrap(), read), "discarded");
         busy.remove(0).release();
     }
     let answers = || model.shell("etcd/0", "cat /root/answers 2>/dev/null || true");
@@ -86,7 +88,7 @@ fn the_printed_command_opens_the_cluster(model: &Model) {
 #[test]
 fn no_old_member_answers_after_the_first_write_unless_the_operator_says_so() {
     let model = &with_discarded_write(OLD_ETCD, 3);
-    writes_resume_once_the_old_members_have_no_quorum(model);
+    writes_resume_once_a_single_old_member_is_left(model);
     the_printed_command_opens_the_cluster(model);
 }
 
@@ -94,7 +96,7 @@ mod long {
     use super::*;
 
     #[test]
-    fn one_of_five_units_joins_while_the_writes_are_held() {
-        writes_resume_once_the_old_members_have_no_quorum(&with_discarded_write(crate::NEWEST_ETCD, 5));
+    fn two_of_five_units_join_while_the_writes_are_held() {
+        writes_resume_once_a_single_old_member_is_left(&with_discarded_write(crate::NEWEST_ETCD, 5));
     }
 }
