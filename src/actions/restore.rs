@@ -175,8 +175,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     journal.write()?;
     let exchanged = async {
         let exposed = set_fence(&world, fence, tools).await?;
-        let hold = hold.as_ref().filter(|_| exposed.is_none());
-        let restored = Restored { config: &plan.config, data: &data, bytes, hold };
+        let restored = Restored { config: &plan.config, data: &data, bytes, hold: hold.as_ref() };
         exchange(&world, &journal, restored, tools).await.map(|()| exposed)
     };
     let exchanged = exchanged.await;
@@ -190,7 +189,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     }
     let exposed = exchanged?;
     tell_others(call).await?;
-    if hold.is_some() && exposed.is_none() {
+    if hold.is_some() {
         results.extend(remaining_hold(call).await.map(|hold| ("restore.writes".to_owned(), hold)));
     }
     warnings.extend(exposed);

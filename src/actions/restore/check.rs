@@ -105,8 +105,11 @@ fn steps(world: &World, attached: &Attached, plan: &Plan, clients: &Clients) -> 
             plan.revision
         )),
         plan.is_held.then(|| {
-            "the new cluster will reject writes until too few old members are running to serve reads"
-                .to_owned()
+            let until = match plan.fence {
+                Fence::Alarm => "too few old members are running to serve reads",
+                Fence::Needless | Fence::Impossible(_) => "the first hook after the action",
+            };
+            format!("the new cluster will reject writes until {until}")
         }),
         (!others.is_empty()).then(|| {
             format!(

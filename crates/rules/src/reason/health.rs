@@ -148,6 +148,11 @@ reasons! {
             accepts writes as soon as at most one old member responds. If this status stays, check the \
             Juju agents of the named units. After `alarm-disarm`, clients of the old members can still read the \
             discarded data until those members stop.";
+    HoldAwaitsHook { remedy: Advice = "juju run etcd/0 alarm-disarm" }
+        Waiting: "Waiting for the next hook to let the restored cluster accept writes; to accept writes now: {remedy}",
+        short: "Waiting for the next hook to let the restored cluster accept writes",
+        help: "Juju stores the announcement of a restore when the action ends, and then runs a hook that lifts the \
+            hold. If this status stays, check the Juju agent of the unit that ran the restore.";
     RestoreInterrupted { why: String, kept: String }
         Blocked: "A restore was interrupted and the previous data cannot be put back: {why}; check the disk \
             and the next hook will retry; the previous data is in {kept}",

@@ -2,9 +2,8 @@
 //! So the restored cluster starts under a hold, which rejects its writes.
 //!
 //! Invariant: after the restored cluster's first write, the old one serves no linearizable read. The hold is lifted only
-//! once too few old members respond for any quorum that they could still form, or by an operator.
-
-use std::collections::BTreeSet;
+//! once too few old members respond for any quorum that they could still form, or by an operator. No hook lifts
+//! it before Juju has stored the restore's announcement.
 
 use etcd_charm_ports::etcd::{Hold, Member, Permission};
 use etcd_charm_ports::juju::UnitName;
@@ -18,11 +17,17 @@ use crate::world::quorum::quorum;
 
 /// The old cluster's quorum falls as its units leave, which the fence does not prevent. It cannot fall below this,
 /// because the stopped member of the restoring unit remains a voter.
-const SMALLEST_OLD_QUORUM: usize = 2;
+const SMALLEST_OLD_QUORUM: u8 = 2;
 
 /// The hold for a restore that fences this cluster. A cluster that is itself on hold passes that on.
 pub(super) fn plan(w: &World) -> Option<Hold> {
     w.hold().into_iter().chain(for_other_voters(w)).reduce(Hold::and)
+}
+
+/// The hold for a restore without a fence, which awaits no other unit and so ends with the announcement. Until then the
+/// others know nothing of the restore, and may go on with other data.
+pub(super) fn until_announced(w: &World) -> Hold {
+    Hold { quorum: SMALLEST_OLD_QUORUM, awaited: [w.unit.number()].into() }
 }
 
 fn for_other_voters(w: &World) -> Option<Hold> {
@@ -38,10 +43,10 @@ fn for_other_voters(w: &World) -> Option<Hold> {
     if without_unit >= quorum {
         return None;
     }
-    let needed = SMALLEST_OLD_QUORUM.saturating_sub(without_unit).max(1);
+    let needed = SMALLEST_OLD_QUORUM.saturating_sub(without_unit.try_into().ok()?).max(1);
     // A voter that is down may return before its unit has run a hook.
     let awaited = voters.iter().filter_map(|voter| other_unit(w, voter)).map(UnitName::number).collect();
-    Some(Hold { quorum: needed.try_into().ok()?, awaited })
+    Some(Hold { quorum: needed, awaited })
 }
 
 fn other_unit<'a>(w: &'a World, member: &Member) -> Option<&'a UnitName> {
@@ -60,11 +65,13 @@ pub(super) fn lift(w: &World) -> Option<Next> {
 
 /// The status while the cluster is on hold.
 pub fn status(w: &World) -> Option<Reason> {
-    let hold = w.hold()?;
-    let all = || BTreeSet::from_iter(hold.awaited.iter().map(|number| w.unit.sibling(*number)));
-    let units = w.units_with_old_quorum().unwrap_or_else(all);
+    w.hold()?;
     let remedy = Remedy::LiftHold(serving_unit(w).clone()).into();
-    Some(HealthReason::WritesHeld { units: joined(units, " and "), remedy }.into())
+    let reason = match w.units_with_old_quorum() {
+        Some(units) => HealthReason::WritesHeld { units: joined(units, " and "), remedy },
+        None => HealthReason::HoldAwaitsHook { remedy },
+    };
+    Some(reason.into())
 }
 
 /// A unit with a voter of the restored cluster: this one if possible.

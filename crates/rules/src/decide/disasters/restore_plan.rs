@@ -234,9 +234,13 @@ fn fence(w: &World) -> Fence {
     }
 }
 
-/// A hold would not help against an old cluster that still accepts writes.
+/// Waiting for the old members would not help against an old cluster that still accepts writes.
 fn hold_after_fence(w: &World) -> Option<Hold> {
-    hold::plan(w).filter(|_| fence(w) == Fence::Alarm)
+    match fence(w) {
+        Fence::Needless => None,
+        Fence::Alarm => hold::plan(w),
+        Fence::Impossible(_) => Some(hold::until_announced(w)),
+    }
 }
 
 /// What the operator is told if no fence is set, for this reason.

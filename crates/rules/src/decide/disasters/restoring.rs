@@ -53,7 +53,8 @@ pub(crate) fn finish_or_undo(w: &World) -> Option<Next> {
         (Phase::Restored, _) if !w.leads() => Some(undo()),
         // The restored data is gone, and no other unit knows about it.
         (Phase::Restored, _) if matches!(w.host.disk.data, Data::Empty | Data::Partial(_)) => Some(undo()),
-        (Phase::Restored, _) => hold::lift(w),
+        // The hold stays, since the restore can still be rolled back.
+        (Phase::Restored, _) => None,
     }
 }
 

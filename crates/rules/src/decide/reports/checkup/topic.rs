@@ -80,7 +80,7 @@ impl Topic {
             Reason::Health(NoSpace | NoSpaceRecovering | NoSpaceRemains { .. } | Corrupt { .. }) => {
                 Topic::Alarms
             }
-            Reason::Health(AlarmsUnknown { .. } | WritesHeld { .. }) => Topic::Alarms,
+            Reason::Health(AlarmsUnknown { .. } | WritesHeld { .. } | HoldAwaitsHook { .. }) => Topic::Alarms,
             Reason::Health(PeerPortClosed { .. } | PeerPortHangsUp { .. }) => Topic::Links,
             Reason::Certificate(_) | Reason::CaChange { .. } => Topic::Certificates,
             Reason::Health(Restarting { .. }) | Reason::Pause(_) => Topic::Voters,

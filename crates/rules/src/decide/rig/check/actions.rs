@@ -106,6 +106,7 @@ pub(super) fn check_lift(w: &World, number: u32) -> Verdict {
 /// A hold stays while a quorum of the old members may respond.
 pub(super) fn check_lift_hold(w: &World) -> Verdict {
     let members = confirmed(w)?;
+    demand(w.host.member.restore.is_none(), "this unit's restore can still be rolled back")?;
     let hold = w.etcd.alarms.known().and_then(|alarms| Hold::of(alarms)).ok_or("there is no hold")?;
     let may_respond = |unit: &UnitName| {
         if *unit == w.unit {

@@ -158,6 +158,17 @@ fn a_hold_outlasts_the_quorum_of_an_old_cluster_that_shrinks() {
     }
 }
 
+/// The restored member starts with its machine, and no other unit knows of it. They restore again in the meantime.
+#[test]
+fn an_unfenced_restore_accepts_no_writes_if_its_machine_goes_down_before_the_announcement() {
+    for steps in 4..11 {
+        let mut ops = vec![Op::SwitchOff(1), Op::SwitchOff(2), Op::Restore(0)];
+        ops.extend(std::iter::repeat_n(Op::Advance(0), steps));
+        ops.extend([Op::SwitchOff(0), Op::SwitchOn(1), Op::SwitchOn(2), Op::Restore(1)]);
+        assert_eq!(play(3, &ops), Ok(()), "down after {steps} steps");
+    }
+}
+
 #[test]
 fn a_recovery_of_the_quorum_may_be_killed_at_any_stage() {
     for steps in 0..24 {
