@@ -6,6 +6,7 @@ use std::process::Child;
 use serde_json::Value;
 
 use crate::PRESENT;
+use crate::holding::put_once_the_hold_ends;
 use crate::restoring::{fetched_snapshot, keys};
 use crate::sim::Model;
 
@@ -118,7 +119,7 @@ fn a_member_out_of_reach_stops_at_once(model: &Model) {
     let results = model.run_action("etcd/0", &["restore"]);
     assert_eq!(results["restore"]["disarmed"], "CORRUPT (set by a restore on unit 0 to block writes)");
     assert!(revision(model, "etcd/0") > before);
-    model.etcdctl("etcd/0", "put after restoring");
+    put_once_the_hold_ends(model, "after restoring");
     model.wait(&[
         "etcd/2",
         "--status",

@@ -34,6 +34,12 @@ fn assert_held(model: &Model) {
     assert!(told.starts_with("waiting Waiting for the old members on "), "{told}");
 }
 
+/// Writes a key and its value through etcd/0, which has just restored.
+pub fn put_once_the_hold_ends(model: &Model, pair: &str) {
+    let put = || model.etcdctl("etcd/0", &format!("put {pair} 2>&1 || true"));
+    wait_until("the end of the hold", || put().trim() == "OK");
+}
+
 /// All other agents are busy. They return one by one, until a single old member is left.
 fn writes_resume_once_a_single_old_member_is_left(model: &Model) {
     let units = model.units("etcd");
@@ -85,11 +91,32 @@ fn the_printed_command_opens_the_cluster(model: &Model) {
     assert_eq!(model.get("etcd/2", "/state"), "opened");
 }
 
+fn an_unfenced_restore_is_held_until_the_next_hook(model: &Model) {
+    let others = ["etcd/1", "etcd/2"];
+    for unit in others {
+        model.run(&["lab", "cut", unit]);
+    }
+    let results = model.run_action("etcd/0", &["restore"]);
+    assert!(results["restore"]["warning"].as_str().unwrap().contains("cannot be fenced"), "{results}");
+    assert!(
+        results["restore"]["writes"].as_str().unwrap().starts_with("Waiting for the next hook"),
+        "{results}"
+    );
+    put_once_the_hold_ends(model, "/state announced");
+
+    for unit in others {
+        model.run(&["lab", "heal", unit]);
+    }
+    model.check_all().settle(3);
+    assert_eq!(model.get("etcd/2", "/state"), "announced");
+}
+
 #[test]
 fn no_old_member_answers_after_the_first_write_unless_the_operator_says_so() {
     let model = &with_discarded_write(OLD_ETCD, 3);
     writes_resume_once_a_single_old_member_is_left(model);
     the_printed_command_opens_the_cluster(model);
+    an_unfenced_restore_is_held_until_the_next_hook(model);
 }
 
 mod long {
