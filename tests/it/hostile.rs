@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::PRESENT;
-use crate::backups::truth::await_health;
+use crate::backups::truth::{await_health, store};
 use crate::sim::{Model, assert_at_most};
 
 /// Maximum time for an answer.
@@ -254,6 +254,8 @@ fn every_action_answers_where_nothing_could_be_installed() {
 fn every_action_answers_on_a_cluster_in_trouble() {
     let model = Model::with_cluster(PRESENT, 3);
     await_health(&model, "etcd/0", "ok");
+    // Without a segment in the change log, list-changes reads nothing and so needs no space.
+    store(&model, "/before/full yes");
     let before = files(&model);
     model.run(&["lab", "fill-disk", "etcd/0"]);
     all_end(&model, "etcd/0", DISK_FULL);

@@ -20,7 +20,7 @@ pub(super) fn with_share(options: &[&str]) -> Model {
 }
 
 /// Writes, and returns the revision once the store has it.
-pub(super) fn store(model: &Model, words: &str) -> String {
+pub(crate) fn store(model: &Model, words: &str) -> String {
     let revision = put(model, words);
     model.await_stored(UNIT, &revision);
     revision
