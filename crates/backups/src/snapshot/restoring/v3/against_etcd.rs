@@ -150,6 +150,8 @@ async fn assert_held(data: &Path, wanted: Settings, binaries: &Binaries, pki: &P
 
     assert!(is_rejected(&joined).await, "{version}: after its crash");
     joined.client.lift_hold().await.unwrap();
+    // A hash makes etcd commit its database. Until that commit, 3.4 can replay the rejected writes and accept them.
+    joined.client.raw().await.hash().await.unwrap();
     joined.restart(binaries).await;
     eventually(|| joined.client.put(b"accepted", b"")).await.unwrap();
     assert_eq!(joined.client.get(b"rejected").await.unwrap(), None, "{version}");
