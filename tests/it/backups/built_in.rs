@@ -149,7 +149,8 @@ fn write_mib(model: &Model, mib: u64) -> String {
 fn a_small_disk_limits_the_store_and_a_full_one_pauses_it() {
     // A tenth of the disk is the limit. The rest of it covers the reserve.
     const LIMIT_MIB: u64 = 60;
-    const ROUND_MIB: u64 = 10;
+    // The database file can grow to three times this size, and a backup of over half the limit pauses the store.
+    const ROUND_MIB: u64 = 5;
     let model = &Model::new(PRESENT);
     model.deploy_etcd(1);
     model.wait_all_blocked("Missing relation");
