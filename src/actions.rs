@@ -204,7 +204,7 @@ impl Action {
     async fn dispatch(self, call: Call<'_>, observed: Observed) -> Result<Report> {
         let Call { context, tools, .. } = call;
         match self {
-            Action::AlarmDisarm => alarms::disarm(&observed).await,
+            Action::AlarmDisarm => alarms::disarm(&observed, tools).await,
             Action::AlarmList => alarms::list(&observed.local().await?).await,
             Action::Checkup => Ok(checkup::run(call, observed.seen()?).await),
             Action::CisBenchmark(given) => cis_benchmark::run(observed.world()?, &given),

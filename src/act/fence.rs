@@ -18,9 +18,9 @@ pub async fn set(world: &World) -> Result<Permission, StepError> {
 }
 
 pub(super) async fn lift(world: &World, number: u32) -> Result<(), StepError> {
-    Ok(cluster(world).await?.disarm(&Alarm::fence(number)).await?)
+    Ok(cluster(world).await?.lift(|alarm| alarm.fenced_by() == Some(number)).await?)
 }
 
 pub(super) async fn lift_hold(world: &World) -> Result<(), StepError> {
-    Ok(cluster(world).await?.lift_hold().await?)
+    Ok(cluster(world).await?.lift(Alarm::is_hold).await?)
 }

@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_ports::etcd::{Alarm, AlarmKind};
+use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::lists::distinct;
 use etcd_charm_rules::decide::disasters::hold;
 use etcd_charm_rules::world::Reading;
@@ -10,6 +11,7 @@ use super::call::Observed;
 use super::cluster::Cluster;
 use super::report::{Report, Results};
 use crate::observe::Local;
+use crate::publish;
 
 pub(super) async fn list(look: &Local) -> Result<Report> {
     let cluster = Cluster::reach(look).await?;
@@ -21,15 +23,22 @@ pub(super) async fn list(look: &Local) -> Result<Report> {
     ])))
 }
 
-pub(super) async fn disarm(observed: &Observed) -> Result<Report> {
+pub(super) async fn disarm(observed: &Observed, tools: &Tools) -> Result<Report> {
     if let Some(why) = observed.world().ok().and_then(hold::why_not_disarm) {
         bail!(why);
     }
     let cluster = Cluster::reach(&observed.local().await?).await?;
     let raised = cluster.client.alarms().await.context("cannot list the alarms")?;
-    let others = Vec::from_iter(raised.iter().copied().filter(|alarm| !alarm.is_hold()));
+    let others = Vec::from_iter(raised.iter().copied().filter(|alarm| !alarm.is_set_by_restore()));
     disarm_all(&cluster, &others).await?;
-    cluster.client.lift_hold().await.context("cannot lift the hold on writes; run the action again")?;
+    let lifted = cluster.client.lift(Alarm::is_set_by_restore).await;
+    lifted.context("cannot disarm the alarms of a restore; run the action again")?;
+    // Units may be waiting to join, and Juju would not run a hook on them until `update-status`.
+    if raised.iter().any(Alarm::is_set_by_restore)
+        && let Ok(world) = observed.world()
+    {
+        publish::wake_peers(world, tools).await?;
+    }
     let left = cluster.client.alarms().await.context("cannot list the alarms again")?;
     let results = Results::from([
         ("disarmed".to_owned(), in_words(&raised)),

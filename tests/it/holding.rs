@@ -17,6 +17,8 @@ until [ -e /root/stop ]; do
     sleep 0.2
 done"#;
 
+const HELD: &str = "waiting Waiting for the old members on ";
+
 /// A cluster whose leader, etcd/0, has a snapshot from before the last write.
 fn with_discarded_write(kind: Kind, units: u32) -> Model {
     let home = tempfile::tempdir().unwrap();
@@ -31,7 +33,14 @@ fn with_discarded_write(kind: Kind, units: u32) -> Model {
 fn assert_held(model: &Model) {
     assert!(model.etcdctl("etcd/0", "put /state refused 2>&1 || true").contains("corrupt cluster"));
     let told = model.check("etcd/0").shown("etcd/0");
-    assert!(told.starts_with("waiting Waiting for the old members on "), "{told}");
+    assert!(told.starts_with(HELD), "{told}");
+    assert_eq!(model.member_ids("etcd/0").len(), 1, "a unit has joined during the hold");
+}
+
+/// Waits until a unit has stopped its old member, and has nothing left to do.
+fn await_held(model: &Model, unit: &str) {
+    wait_until("the status of the hold", || model.shown(unit).starts_with(HELD));
+    model.wait_idle(unit);
 }
 
 /// Writes a key and its value through etcd/0, which has just restored.
@@ -50,8 +59,10 @@ fn writes_resume_once_a_single_old_member_is_left(model: &Model) {
     let results = model.run_action("etcd/0", &["restore"]);
     let awaited = format!("Waiting for the old members on {} to stop", units[1..].join(" and "));
     assert!(results["restore"]["writes"].as_str().unwrap().starts_with(&awaited), "{results}");
-    for joined in 0..units.len() - 2 {
-        wait_until("the released units to join", || model.member_ids("etcd/0").len() > joined);
+    for released in 0..units.len() - 2 {
+        for unit in &units[1..=released] {
+            await_held(model, unit);
+        }
         assert_held(model);
         let has_old_quorum = busy.len() > units.len() / 2;
         let read = if has_old_quorum { "/state" } else { "/state --consistency=s" };
@@ -123,7 +134,26 @@ mod long {
     use super::*;
 
     #[test]
-    fn two_of_five_units_join_while_the_writes_are_held() {
+    fn none_of_five_units_joins_until_the_hold_ends() {
         writes_resume_once_a_single_old_member_is_left(&with_discarded_write(crate::NEWEST_ETCD, 5));
+    }
+
+    #[test]
+    fn a_waiting_unit_joins_as_soon_as_the_operator_lifts_the_hold() {
+        let model = &with_discarded_write(OLD_ETCD, 4);
+        let busy = ["etcd/2", "etcd/3"].map(|unit| model.keep_busy(unit));
+        model.run_action("etcd/0", &["restore"]);
+        await_held(model, "etcd/1");
+        assert_held(model);
+        model.wait_idle("etcd/1");
+
+        model.run_action("etcd/0", &["alarm-disarm"]);
+        wait_until("etcd/1 to join", || model.member_ids("etcd/0").len() == 2);
+        for agent in busy {
+            agent.release();
+        }
+        model.settle(4);
+        assert_eq!(model.get("etcd/1", "/state"), "saved");
+        model.assert_no_hook_failed();
     }
 }

@@ -88,5 +88,26 @@ mod tests {
                 server.client.put(b"key", b"after").await.unwrap();
             }
         }
+
+        #[tokio::test]
+        async fn a_write_that_a_lifted_fence_has_rejected_stays_rejected_after_a_crash() {
+            let pki = Pki::new();
+            for binaries in binaries() {
+                let version = &binaries.version;
+                let mut server = Server::alone(&binaries, &pki).await;
+                server.client.raise(&Alarm::fence(7)).await.unwrap();
+                // A raft snapshot moves the point from which etcd replays its log past the start of the fence.
+                server.restart_with(&binaries, |settings| settings.snapshot_count = 1).await;
+                server = server.serving().await;
+                server.restart_with(&binaries, |settings| settings.snapshot_count = 10_000).await;
+                server = server.serving().await;
+                assert!(matches!(server.client.put(b"key", b"").await, Err(Error::Corrupt)), "{version}");
+                server.client.lift(|alarm| *alarm == Alarm::fence(7)).await.unwrap();
+                server.commit().await;
+                server.restart(&binaries).await;
+                server = server.serving().await;
+                assert_eq!(server.client.get(b"key").await.unwrap(), None, "{version}");
+            }
+        }
     }
 }

@@ -63,18 +63,21 @@ impl Alarm {
 }
 
 impl Client {
-    /// Lifts the hold, if there is one.
-    pub async fn lift_hold(&self) -> Result<()> {
+    /// Lifts the fences, or the parts of a hold, that `is_selected` accepts.
+    pub async fn lift(&self, is_selected: impl Fn(&Alarm) -> bool) -> Result<()> {
         let mut alarms = self.alarms().await?;
-        let is_only_alarm = alarms.iter().all(Alarm::is_hold);
-        alarms.retain(Alarm::is_hold);
+        let is_last = alarms.iter().all(&is_selected);
+        alarms.retain(is_selected);
         for alarm in &alarms {
             self.disarm(alarm).await?;
         }
-        // A member of etcd 3.4 that has joined under the hold has no record of its beginning. If it restarted before the
-        // next write, it would replay the rejected writes and accept them.
-        if is_only_alarm && !alarms.is_empty() {
-            self.save_index().await?;
+        if alarms.is_empty() || !is_last {
+            return Ok(());
+        }
+        // After a raft snapshot under these alarms, etcd 3.4 replays its log from behind their start. If it restarted
+        // before the next write, it would then accept the writes that it had rejected.
+        if let Err(error) = self.save_index().await {
+            tracing::warn!(%error, "could not write a key after lifting a restore's alarms");
         }
         Ok(())
     }

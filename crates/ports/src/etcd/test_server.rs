@@ -258,6 +258,11 @@ impl Server {
         client.call("auth", async |mut raw| raw.auth_enable().await).await.unwrap();
     }
 
+    /// Makes it commit its database now, which it otherwise does every 100 ms.
+    pub async fn commit(&self) {
+        self.client.raw().await.hash().await.unwrap();
+    }
+
     /// Kills it, as a crash would.
     pub async fn kill(&mut self) {
         if self.child.try_wait().unwrap().is_none() {

@@ -24,7 +24,7 @@ impl World {
     }
 
     fn may_run_old_member(&self, unit: &UnitName) -> bool {
-        // A unit joins only after it has stopped its old member.
+        // A member of the restored cluster runs only after its unit has stopped the old one.
         if self.last_known().iter().any(|member| member.name == unit.member_name()) {
             return false;
         }

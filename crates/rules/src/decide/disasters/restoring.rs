@@ -25,7 +25,7 @@ use crate::reason::{HealthReason, MembershipReason, Reason};
 use crate::remedy::{Remedy, advise};
 use crate::state::restore::{Journal, Phase};
 use crate::step::{Step, StepKind};
-use crate::world::{Data, Membership, OwnServer, Peer, Place, SetAside, World};
+use crate::world::{Data, Membership, OwnServer, Peer, Place, Reading, SetAside, World};
 
 const STARTING: &str = "it is reading the restored data";
 
@@ -93,6 +93,16 @@ pub(crate) fn fences(w: &World) -> BTreeSet<UnitName> {
 /// The status while a restore keeps the cluster from accepting writes.
 pub(crate) fn under_way(w: &World) -> Option<Reason> {
     while_fenced(w).or_else(|| hold::status(w))
+}
+
+/// No unit joins while a restore blocks writes. A join makes etcd 3.4 forget where in its log the alarm began, so a
+/// member that crashed just after the alarm's end would apply the writes that the others have rejected.
+pub(crate) fn before_joining(w: &World) -> Option<Next> {
+    if let Reading::Unknown(cause) = &w.etcd.alarms {
+        let cause = format!("cannot list the cluster's alarms: {cause}").into();
+        return Some(Next::Wait(Waiting::Cluster(MembershipReason::Joining { cause })));
+    }
+    under_way(w).map(Next::Done)
 }
 
 /// A member that is missing from a fenced cluster is the one that is being restored.

@@ -184,6 +184,9 @@ fn join(w: &World) -> Next {
             };
         }
     };
+    if let Some(next) = restoring::before_joining(w) {
+        return next;
+    }
     let Some(peer_url) = ports::peer_url(w) else {
         return Next::done(MembershipReason::NoAddressToJoin);
     };

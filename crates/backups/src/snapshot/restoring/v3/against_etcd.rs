@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use etcd_charm_ports::etcd::test_server::{
     Binaries, PATIENCE, Pki, Server, eventually, join, on_every_version, settings,
 };
-use etcd_charm_ports::etcd::{Alarm, AlarmKind, MemberId, Settings, Survey};
+use etcd_charm_ports::etcd::{Alarm, AlarmKind, MemberId, Minor, Settings, Survey};
 use etcd_charm_ports::host::record;
 use etcd_charm_ports::retry::insist;
 use etcd_charm_ports::tls::Certificate;
@@ -121,40 +121,64 @@ fn a_snapshot_with_alarms_and_users_takes_the_charms_writes() {
     });
 }
 
-/// Asserts that the restored `data` rejects writes until its hold is lifted, also on a member that joins meanwhile.
-/// Rejected writes must stay rejected when the members replay their logs.
+/// Data that was restored from a server with one key.
+async fn restored_data(home: &Path, wanted: &Settings, binaries: &Binaries, pki: &Pki) -> PathBuf {
+    let mut old = Server::alone(binaries, pki).await;
+    old.client.put(b"kept", b"here").await.unwrap();
+    old.client.compact(2, true).await.unwrap();
+    old.kill().await;
+    let data = home.join("data");
+    let tools = only_tools(binaries, home);
+    let database = private::database(Path::new(&old.settings.data_dir));
+    build(&member(&tools, wanted, None), &database, &data).await.unwrap();
+    data
+}
+
+fn hold() -> Hold {
+    Hold { quorum: 2, awaited: [1, 2].into() }
+}
+
+async fn is_rejected(server: &Server) -> bool {
+    eventually(|| server.client.confirm_quorum()).await.unwrap();
+    matches!(server.client.put(b"rejected", b"").await, Err(etcd::Error::Corrupt))
+}
+
+/// Ends the hold, and crashes the server at the worst moment: its database has lost the alarms, and no write has
+/// followed yet. Returns whether it has applied a rejected write after its restart.
+async fn applies_rejected_write_after_crash(server: &mut Server, binaries: &Binaries) -> bool {
+    for alarm in hold().alarms() {
+        server.client.disarm(&alarm).await.unwrap();
+    }
+    server.commit().await;
+    server.restart(binaries).await;
+    eventually(|| server.client.put(b"accepted", b"")).await.unwrap();
+    server.client.get(b"rejected").await.unwrap().is_some()
+}
+
+/// Asserts that the restored `data` rejects writes until its hold is lifted, and that those writes stay rejected when
+/// the member replays its log.
 async fn assert_held(data: &Path, wanted: Settings, binaries: &Binaries, pki: &Pki) {
     let version = &binaries.version;
-    let hold = Hold { quorum: 2, awaited: [1, 2].into() };
-    hold_writes(data, &hold).unwrap();
+    hold_writes(data, &hold()).unwrap();
     let mut first = Server::start_on(data, binaries, wanted, pki).serving().await;
-    let is_rejected = async |server: &Server| {
-        eventually(|| server.client.confirm_quorum()).await.unwrap();
-        matches!(server.client.put(b"rejected", b"").await, Err(etcd::Error::Corrupt))
-    };
     assert!(is_rejected(&first).await, "{version}");
     first.restart(binaries).await;
     assert!(is_rejected(&first).await, "{version}: after a crash");
-    let mut joined = join(binaries, pki, std::slice::from_ref(&first), settings("joined", pki), true).await;
-    assert!(is_rejected(&joined).await, "{version}: on a new member");
-    assert_eq!(Hold::of(&joined.client.alarms().await.unwrap()), Some(hold), "{version}");
-    assert!(!joined.client.status().await.unwrap().reports_corruption(), "{version}");
+    assert_eq!(Hold::of(&first.client.alarms().await.unwrap()), Some(hold()), "{version}");
+    assert!(!first.client.status().await.unwrap().reports_corruption(), "{version}");
 
     let (held, rebuilt) = (data.with_extension("held"), data.with_extension("rebuilt"));
-    joined.kill().await;
-    std::fs::copy(private::database(Path::new(&joined.settings.data_dir)), &held).unwrap();
+    first.commit().await;
+    first.kill().await;
+    std::fs::copy(private::database(Path::new(&first.settings.data_dir)), &held).unwrap();
     assert_eq!(etcd::describe(&held).unwrap().alarms.len(), 2, "{version}");
     Survey::of(&held, 0, |_| true).unwrap().write(&rebuilt).unwrap().finish().unwrap();
     assert_eq!(etcd::describe(&rebuilt).unwrap().alarms, [], "{version}");
-    joined.restart(binaries).await;
+    first.restart(binaries).await;
 
-    assert!(is_rejected(&joined).await, "{version}: after its crash");
-    joined.client.lift_hold().await.unwrap();
-    // A hash makes etcd commit its database. Until that commit, 3.4 can replay the rejected writes and accept them.
-    joined.client.raw().await.hash().await.unwrap();
-    joined.restart(binaries).await;
-    eventually(|| joined.client.put(b"accepted", b"")).await.unwrap();
-    assert_eq!(joined.client.get(b"rejected").await.unwrap(), None, "{version}");
+    assert!(is_rejected(&first).await, "{version}: after a crash with the alarms in the database");
+    assert!(!applies_rejected_write_after_crash(&mut first, binaries).await, "{version}");
+    let joined = join(binaries, pki, std::slice::from_ref(&first), settings("joined", pki), true).await;
     assert_eq!(joined.client.hashed().await, first.client.hashed().await, "{version}");
 }
 
@@ -163,15 +187,27 @@ fn a_restored_member_holds_its_writes_from_its_first_start() {
     on_every_version(async |binaries| {
         let pki = Pki::new();
         let home = tempfile::tempdir().unwrap();
-        let mut old = Server::alone(&binaries, &pki).await;
-        old.client.put(b"kept", b"here").await.unwrap();
-        old.client.compact(2, true).await.unwrap();
-        old.kill().await;
-        let (wanted, data) = (restored(&pki), home.path().join("data"));
-        let tools = only_tools(&binaries, home.path());
-        let database = private::database(Path::new(&old.settings.data_dir));
-        build(&member(&tools, &wanted, None), &database, &data).await.unwrap();
+        let wanted = restored(&pki);
+        let data = restored_data(home.path(), &wanted, &binaries, &pki).await;
         assert_held(&data, wanted, &binaries, &pki).await;
+    });
+}
+
+/// This is the reason why no unit joins during a hold.
+#[test]
+fn after_a_join_during_a_hold_etcd_3_4_can_apply_the_rejected_writes() {
+    on_every_version(async |binaries| {
+        let version = &binaries.version;
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
+        let wanted = restored(&pki);
+        let data = restored_data(home.path(), &wanted, &binaries, &pki).await;
+        hold_writes(&data, &hold()).unwrap();
+        let first = [Server::start_on(&data, &binaries, wanted, &pki).serving().await];
+        let mut joined = join(&binaries, &pki, &first, settings("joined", &pki), true).await;
+        assert!(is_rejected(&joined).await, "{version}");
+        let has_applied = applies_rejected_write_after_crash(&mut joined, &binaries).await;
+        assert_eq!(has_applied, version.minor_version() == Minor { major: 3, minor: 4 }, "{version}");
     });
 }
 

@@ -7,7 +7,7 @@ use etcd_charm_ports::etcd::{ClusterState, Member, MemberId, Minor, OldRecords, 
 use etcd_charm_ports::host::volume::Content;
 use etcd_charm_ports::paths;
 
-use super::members::{is_needed, is_own};
+use super::members::{check_no_restore_alarm, is_needed, is_own};
 use super::owner::{check_owner, is_named, is_on_storage};
 use super::verdict::{Verdict, confirmed, demand};
 use crate::event::Event;
@@ -87,7 +87,8 @@ fn all_are_readable(w: &World) -> bool {
 fn check_joiner(w: &World) -> Verdict {
     let members = confirmed(w)?;
     let own = members.iter().find(|member| is_own(w, member));
-    demand(own.is_some_and(|own| !own.is_started()), "the cluster has not added this unit")
+    demand(own.is_some_and(|own| !own.is_started()), "the cluster has not added this unit")?;
+    check_no_restore_alarm(w)
 }
 
 /// No upgrade and no restore is in progress.

@@ -1,6 +1,6 @@
 //! Members that join, vote, stop and leave. This module counts the voters itself.
 
-use etcd_charm_ports::etcd::{Member, MemberId, PortAnswer, host_of};
+use etcd_charm_ports::etcd::{Alarm, Member, MemberId, PortAnswer, host_of};
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::tls::Certificate;
 
@@ -22,7 +22,14 @@ pub(super) fn check_join(w: &World) -> Verdict {
     demand(!w.event.is_leaving(), "a leaving unit must not join")?;
     demand(members.iter().all(|member| !member.learner), "another learner is joining")?;
     demand(members.iter().all(|member| !is_own(w, member)), "this unit is already a member")?;
-    demand(w.host.disk.data != Data::Present, "this unit has a member's data")
+    demand(w.host.disk.data != Data::Present, "this unit has a member's data")?;
+    check_no_restore_alarm(w)
+}
+
+/// On etcd 3.4, a join under a fence or a hold lets a later crash apply the writes that were rejected.
+pub(super) fn check_no_restore_alarm(w: &World) -> Verdict {
+    let alarms = w.etcd.alarms.known().ok_or("a restore may be rejecting writes")?;
+    demand(!alarms.iter().any(Alarm::is_set_by_restore), "a restore is rejecting writes")
 }
 
 pub(super) fn check_promotion(w: &World, member: MemberId) -> Verdict {

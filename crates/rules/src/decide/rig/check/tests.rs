@@ -1,6 +1,6 @@
 //! A checker that never objects proves nothing: each invariant is broken once here.
 
-use etcd_charm_ports::etcd::{ClusterState, MemberId, Settings};
+use etcd_charm_ports::etcd::{Alarm, ClusterState, MemberId, Settings};
 use etcd_charm_ports::host::volume::{Content, Device};
 use etcd_charm_ports::juju::Status;
 use etcd_charm_ports::paths::{self, COMMON, DATA, NRPE_PLUGINS};
@@ -150,6 +150,11 @@ fn only_members_that_are_able_to_may_join_vote_or_lead() {
     w.etcd.membership = Membership::Confirmed(three());
     w.host.disk.data = Data::Present;
     assert!(refused(&w, join()).contains("has a member's data"));
+    w.host.disk.data = Data::Empty;
+    w.etcd.alarms = Reading::Known(vec![Alarm::fence(0)]);
+    assert!(refused(&w, join()).contains("a restore is rejecting writes"));
+    w.etcd.alarms = Reading::Unknown("timed out".into());
+    assert!(refused(&w, join()).contains("a restore may be rejecting writes"));
 }
 
 /// The configuration that this unit would write, with a change.

@@ -158,6 +158,14 @@ fn a_hold_outlasts_the_quorum_of_an_old_cluster_that_shrinks() {
     }
 }
 
+/// One of five units has stopped its old member, and a sixth is new.
+#[test]
+fn no_unit_joins_during_a_hold() {
+    let mut ops = vec![Op::Restore(0), Op::Hook(0), Op::Hook(1), Op::AddUnit];
+    ops.extend([Op::Hook(5), Op::Hook(0), Op::Hook(5), Op::Hook(1)]);
+    assert_eq!(play(5, &ops), Ok(()));
+}
+
 /// The restored member starts with its machine, and no other unit knows of it. They restore again in the meantime.
 #[test]
 fn an_unfenced_restore_accepts_no_writes_if_its_machine_goes_down_before_the_announcement() {
