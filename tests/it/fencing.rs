@@ -141,6 +141,25 @@ mod long {
     use super::*;
 
     #[test]
+    fn a_restore_of_two_units_accepts_no_write_while_a_new_leader_can_undo_it() {
+        let model = Model::with_cluster(PRESENT, 2);
+        attach_plain_snapshot(&model, "etcd/0", "");
+        model.settle(2);
+        model.etcdctl("etcd/0", "put after saving");
+        let action = held(&model, &["restore"]);
+        model.harm("etcd/0", "pkill -KILL -x dispatch; systemctl stop snap.etcd.etcd");
+        said(action);
+        model.shell("etcd/0", &format!("{START}; systemctl start snap.etcd.etcd"));
+        let read = || model.etcdctl("etcd/0", "get after 2>&1 || true");
+        crate::sim::wait_until("the restored data", || read().is_empty());
+        assert!(refusal(&model, "etcd/0", "put key value").contains("corrupt cluster"));
+
+        model.make_leader("etcd/1").check_all().settle(2);
+        assert_eq!(model.get("etcd/0", "after"), "saving");
+        model.etcdctl("etcd/0", "put after undoing");
+    }
+
+    #[test]
     fn a_snapshot_with_users_on_takes_all_units_along() {
         let model = Model::with_cluster(PRESENT, 3);
         assert!(keys(&model, "etcd/0", "put", 200, "old-"));

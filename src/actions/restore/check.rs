@@ -104,10 +104,11 @@ fn steps(world: &World, attached: &Attached, plan: &Plan, clients: &Clients) -> 
             "{unit} will serve the snapshot as a new cluster, starting at revision {} or higher",
             plan.revision
         )),
-        plan.is_held.then(|| {
-            let until = match plan.fence {
-                Fence::Alarm => "too few old members are running to serve reads",
-                Fence::Needless | Fence::Impossible(_) => "the first hook after the action",
+        plan.hold.as_ref().map(|hold| {
+            let until = if hold.awaits_old_members() {
+                "too few old members are running to serve reads"
+            } else {
+                "the first hook after the action"
             };
             format!("the new cluster will reject writes until {until}")
         }),

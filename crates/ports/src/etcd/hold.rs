@@ -35,6 +35,11 @@ impl Hold {
         self
     }
 
+    /// Whether the awaited members are enough to serve a linearizable read.
+    pub fn awaits_old_members(&self) -> bool {
+        self.awaited.len() >= usize::from(self.quorum)
+    }
+
     /// The alarms that it consists of.
     pub fn alarms(&self) -> impl Iterator<Item = Alarm> {
         self.awaited.iter().map(|number| {

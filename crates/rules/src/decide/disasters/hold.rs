@@ -24,10 +24,11 @@ pub(super) fn plan(w: &World) -> Option<Hold> {
     w.hold().into_iter().chain(for_other_voters(w)).reduce(Hold::and)
 }
 
-/// The hold for a restore without a fence, which awaits no other unit and so ends with the announcement. Until then the
-/// others know nothing of the restore, and may go on with other data.
-pub(super) fn until_announced(w: &World) -> Hold {
-    Hold { quorum: SMALLEST_OLD_QUORUM, awaited: [w.unit.number()].into() }
+/// The hold for a restore that awaits no old member, which ends with the announcement. Until then, another unit that
+/// became the leader would have the restore rolled back. An application with one unit needs no hold.
+pub(super) fn until_announced(w: &World) -> Option<Hold> {
+    let is_only_unit = w.peers.expected.as_ref().is_some_and(|all| all.iter().eq([&w.unit]));
+    (!is_only_unit).then(|| Hold { quorum: SMALLEST_OLD_QUORUM, awaited: [w.unit.number()].into() })
 }
 
 fn for_other_voters(w: &World) -> Option<Hold> {

@@ -49,8 +49,8 @@ pub struct Plan {
     pub revision: i64,
     /// How the old cluster is kept from accepting writes.
     pub fence: Fence,
-    /// Whether the restored cluster would start under a hold. [`swap`] decides that again.
-    pub is_held: bool,
+    /// The hold under which the restored cluster would start. [`swap`] decides that again.
+    pub hold: Option<Hold>,
 }
 
 /// How the old cluster is kept from accepting writes.
@@ -178,7 +178,7 @@ pub fn plan(w: &World, heard: &Heard, snapshot: Snapshot) -> Result<Plan, String
         serves_v2: enable_v2,
         revision: revision::first(w.now_s, revision::highest(w, heard).max(snapshot.revision)),
         fence: fence(w),
-        is_held: hold_after_fence(w).is_some(),
+        hold: hold_after_fence(w),
     };
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::actions::enforce_restore(
@@ -236,11 +236,11 @@ fn fence(w: &World) -> Fence {
 
 /// Waiting for the old members would not help against an old cluster that still accepts writes.
 fn hold_after_fence(w: &World) -> Option<Hold> {
-    match fence(w) {
-        Fence::Needless => None,
+    let for_old_members = match fence(w) {
         Fence::Alarm => hold::plan(w),
-        Fence::Impossible(_) => Some(hold::until_announced(w)),
-    }
+        Fence::Needless | Fence::Impossible(_) => None,
+    };
+    for_old_members.or_else(|| hold::until_announced(w))
 }
 
 /// What the operator is told if no fence is set, for this reason.

@@ -2,10 +2,12 @@
 //!
 //! - no two histories acknowledge writes at the same time;
 //! - a revision that a client has seen is never given to other data;
-//! - a restored cluster acknowledges no write while the cluster that it has fenced keeps its quorum.
+//! - a restored cluster acknowledges no write while the cluster that it has fenced keeps its quorum;
+//! - no restore is rolled back after its cluster has acknowledged a write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::excuses::Excuse;
 use super::raft::{Line, Machine, Servers};
 
 #[derive(Debug, Clone, Default)]
@@ -22,6 +24,10 @@ pub(super) struct Clients {
     /// The history that a restore is replacing, until it has lost its quorum. A unit cannot tell a member behind a
     /// firewall from one that has stopped, so a new fault of the network ends the check too.
     pub discarded: Option<Line>,
+    /// The histories that have acknowledged a write.
+    written: BTreeSet<Line>,
+    /// The machines whose latest restore accepts writes before its announcement, and why.
+    pub opened_early: BTreeMap<Machine, Excuse>,
     /// The first invariant that was broken.
     pub fault: Option<String>,
 }
@@ -33,12 +39,23 @@ impl Clients {
             return;
         };
         self.writes += 1;
-        let counts = servers.accepting(machine).is_some_and(|line| !self.unnoticed.contains(&line));
-        if let Some(revision) =
-            servers.write(machine, self.writes).filter(|revision| counts && !self.seen.insert(*revision))
-        {
+        let line = servers.accepting(machine).filter(|line| !self.unnoticed.contains(line));
+        let Some((revision, line)) = servers.write(machine, self.writes).zip(line) else { return };
+        self.written.insert(line);
+        if !self.seen.insert(revision) {
             self.fault.get_or_insert(format!("revision {revision} was given to two writes"));
         }
+    }
+
+    /// The restore on this machine is rolled back, which discards the `restored` history.
+    pub fn roll_back(&mut self, machine: Machine, restored: Line) {
+        if !self.written.contains(&restored) {
+            return;
+        }
+        if let Some(excuse) = self.opened_early.get(&machine) {
+            return excuse.grant();
+        }
+        self.fault.get_or_insert(format!("the rollback on etcd/{machine} discards acknowledged writes"));
     }
 
     pub fn excuse(&mut self, line: Line, machines: impl IntoIterator<Item = Machine>) {

@@ -18,6 +18,10 @@ pub(super) enum Excuse {
     TrialInReplacedCluster,
     /// A restore has warned that it cannot fence the old cluster.
     UnfencedRestore,
+    /// The only unit's restore gets no hold, and a unit that was added since has become the leader.
+    RestoreOfOnlyUnit,
+    /// The operator has lifted the hold of a restore that could still be rolled back.
+    HoldLiftedEarly,
     /// Members that a recovery has given up may serve until their next hook.
     MayReturnAfterRecovery,
     /// The only voter of a copy serves until its next hook.

@@ -314,6 +314,7 @@ impl Model {
     /// The operator accepts that the old members answer for a little longer.
     fn lift_hold(&mut self, number: Machine) -> bool {
         self.clients.discarded = None;
+        self.clients.opened_early.insert(number, Excuse::HoldLiftedEarly);
         let is_held = self.servers.disk(number).and_then(Disk::hold).is_some();
         is_held && self.servers.append(number, Entry::Hold(None)).is_ok()
     }

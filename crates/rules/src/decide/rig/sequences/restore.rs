@@ -7,6 +7,7 @@ use etcd_charm_ports::etcd::read_config;
 use super::acting::cluster;
 use super::bugs::Bug;
 use super::deed::{Deed, Restore};
+use super::excuses::Excuse;
 use super::following::Answer;
 use super::model::Model;
 use super::observing::heard;
@@ -40,6 +41,10 @@ impl Model {
                 self.clients
                     .discarded
                     .take_if(|line| Some(line.cluster) == w.cluster() || fence != Fence::Alarm);
+                self.clients.opened_early.remove(&number);
+                if self.units.len() == 1 {
+                    self.clients.opened_early.insert(number, Excuse::RestoreOfOnlyUnit);
+                }
                 if fence == Fence::Alarm {
                     self.watch_old_reads(&w);
                 }
@@ -132,6 +137,10 @@ impl Model {
     /// Rolls back a restore: puts the previous data in its place and starts the server on it.
     pub fn go_back(&mut self, number: Machine) {
         let Some(journal) = self.journal(number) else { return };
+        let in_place = self.servers.disk(number).map(|disk| disk.line);
+        if let Some(restored) = in_place.filter(|line| journal.is_restored(line.cluster)) {
+            self.clients.roll_back(number, restored);
+        }
         self.servers.disable(number);
         self.set_journal(number, None);
         if journal.from_nothing {

@@ -166,6 +166,20 @@ fn no_unit_joins_during_a_hold() {
     assert_eq!(play(5, &ops), Ok(()));
 }
 
+/// The new leader knows nothing of the restore, so it is rolled back.
+#[test]
+fn a_change_of_leader_during_a_restore_discards_no_acknowledged_write() {
+    for (units, before) in [(2, &[][..]), (3, &[]), (3, &[Op::SwitchOff(2)])] {
+        for steps in 0..12 {
+            let mut ops = before.to_vec();
+            ops.push(Op::Restore(0));
+            ops.extend(std::iter::repeat_n(Op::Advance(0), steps));
+            ops.extend([Op::Write, Op::Lead(1)]);
+            assert_eq!(play(units, &ops), Ok(()), "{units} units after {before:?}, {steps} steps");
+        }
+    }
+}
+
 /// The restored member starts with its machine, and no other unit knows of it. They restore again in the meantime.
 #[test]
 fn an_unfenced_restore_accepts_no_writes_if_its_machine_goes_down_before_the_announcement() {
