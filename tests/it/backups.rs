@@ -4,10 +4,11 @@
 mod azure;
 pub mod built_in;
 mod format_1;
+pub mod helpers;
 mod key_file;
 pub mod scheduled;
 mod single_keys;
-pub mod truth;
+mod truth;
 mod verdict;
 mod way_back;
 mod without_juju;
@@ -208,8 +209,8 @@ fn the_debug_bundle_explains_the_failure_without_secrets(model: &Model, unit: &s
 
 #[test]
 fn a_dry_run_and_backupctl_name_the_encryption_key_of_kubernetes() {
-    let model = truth::with_share(&[]);
-    truth::store(&model, "/registry/secrets/shop/db k8s:enc:aescbc:v1:key1:ciphertext");
+    let model = helpers::with_share(&[]);
+    helpers::store(&model, "/registry/secrets/shop/db k8s:enc:aescbc:v1:key1:ciphertext");
     let checked = model.run_action("etcd/0", &["restore", "revision=latest", "check=true"]);
     assert!(text(&checked["warning"]).contains("these keys: key1 (aescbc)"), "{checked}");
     let printed = model.shell("etcd/0", "etcd-backupctl restore /srv/b --output /root/snapshot.db 2>&1");

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::PRESENT;
-use crate::backups::truth::{await_health, store};
+use crate::backups::helpers::{await_health, store};
 use crate::sim::{Model, assert_at_most};
 
 /// Maximum time for an answer.

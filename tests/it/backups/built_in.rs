@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::truth::{UNIT, await_health, checked, store};
+use super::helpers::{UNIT, await_health, checked, store};
 use super::{cluster, put, text};
 use crate::PRESENT;
 use crate::sim::{Active, BUILT_IN_STORE as STORE, ETCDCTL, Model, wait_until};

@@ -1,6 +1,6 @@
 //! Stores that the release 0.2.0 has written.
 
-use super::truth::{UNIT, await_health, checked, store, with_share};
+use super::helpers::{UNIT, await_health, checked, store, with_share};
 use super::{put, text};
 use crate::PROJECT;
 
@@ -72,7 +72,7 @@ fn wait_for_a_drill(model: &crate::sim::Model) {
 mod long {
     use super::*;
     use crate::PRESENT;
-    use crate::backups::truth::now;
+    use crate::backups::helpers::now;
     use crate::sim::{Bucket, Model, released_charm};
     use crate::taking_over::take_over;
 

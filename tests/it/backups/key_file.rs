@@ -4,8 +4,8 @@ mod long {
     use std::time::Duration;
 
     use crate::PRESENT;
+    use crate::backups::helpers::{UNIT, await_health};
     use crate::backups::text;
-    use crate::backups::truth::{UNIT, await_health};
     use crate::sim::{Bucket, Kind, Model, given, released_charm, wait_until, wait_within};
 
     const KEY: &str = "/home/ubuntu/backup.key";

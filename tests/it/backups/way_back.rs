@@ -6,8 +6,8 @@ mod long {
 
     use serde_json::Value;
 
+    use crate::backups::helpers::{UNIT, await_health, checked, now, store};
     use crate::backups::put;
-    use crate::backups::truth::{UNIT, await_health, checked, now, store};
     use crate::sim::{Bucket, Model, RESTART_MS, Writer, given, released_charm, wait_until};
     use crate::upgrading::version;
     use crate::versions::PREVIOUS_RELEASE;

@@ -45,20 +45,19 @@ fn a_large_database_is_timed_beside_the_same_work_by_hand() {
     tell(BACKUPS, &COLUMNS, &rows);
 }
 
+/// One unit with room for a database of several GiB, and no backup store yet.
+pub fn for_large_database() -> Model {
+    // Otherwise etcd's log keeps all large values, and the machine has no room for a drill.
+    let short_log = "snapshot_count=100";
+    let options = ["quota_backend_bytes=4294967296", "backup_schedule=yearly", short_log, NO_BUILT_IN_STORE];
+    let model = cluster(PRESENT, 1, &options);
+    model.settle(1);
+    model
+}
+
 /// Once the service has done its first backup and drill, and is idle.
 pub fn with_store(mib: u64) -> Model {
-    // Otherwise etcd's log keeps all large values, and the machine has no room for a drill.
-    let model = cluster(
-        PRESENT,
-        1,
-        &[
-            "quota_backend_bytes=4294967296",
-            "backup_schedule=yearly",
-            "snapshot_count=100",
-            NO_BUILT_IN_STORE,
-        ],
-    );
-    model.settle(1);
+    let model = for_large_database();
     fill(&model, 0..mib, RECORDS);
     model.make_bucket(Bucket::MinioOnTrack2, None);
     model.await_backups(UNIT, "restorable");

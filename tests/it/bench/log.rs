@@ -1,10 +1,10 @@
 //! Compares the log, and what is rebuilt from it, with the least that the same work takes.
 
-use super::backups::{BY_HAND, MEMBER, UNIT, restore, seconds, service_peak_mib, with_store};
-use super::footprint::peaks;
-use super::{
-    COLUMNS, NO_BUILT_IN_STORE, READING, RECORDING, alone, median, memory_only, row, tell, with_memory,
+use super::backups::{
+    BY_HAND, MEMBER, UNIT, for_large_database, restore, seconds, service_peak_mib, with_store,
 };
+use super::footprint::peaks;
+use super::{COLUMNS, READING, RECORDING, alone, median, memory_only, row, tell, with_memory};
 use crate::backups::{cluster, put};
 use crate::sim::{Bucket, Kind, Model, S3, given, run_script, wait_until};
 use crate::{NEWEST_ETCD, PRESENT};
@@ -70,17 +70,7 @@ fn an_hour_of_changes_is_listed_beside_checking_a_restore() {
 
 #[test]
 fn the_memory_of_listing_changes_is_measured_on_a_large_database() {
-    let model = cluster(
-        PRESENT,
-        1,
-        &[
-            "quota_backend_bytes=4294967296",
-            "backup_schedule=yearly",
-            "snapshot_count=100",
-            NO_BUILT_IN_STORE,
-        ],
-    );
-    model.settle(1);
+    let model = for_large_database();
     copy_load(&model, UNIT);
     // Two of these keys fill a page of 4 KiB, so the database has 1 GB.
     load(&model, "fill", "500000 1800");

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::{Bench, CLIENT_UNIT, IDLE_TIME, OPERATION_TIMEOUT, Table, deploy_with, endpoints};
 use crate::OLD_ETCD;
+use crate::backups::helpers::await_health;
 use crate::backups::scheduled::{SCANS, on_all};
-use crate::backups::truth::await_health;
 use crate::sim::wait_within;
 
 const LIVE_MIB: u64 = 512;

@@ -1,7 +1,7 @@
 //! Measures the operations during which no member accepts writes.
 
 use super::{Bench, FIRST_UNIT, RESTART_WITH_DEFAULTS, RUNS, Table, add_backup_store, await_healthy, deploy};
-use crate::backups::truth::await_health;
+use crate::backups::helpers::await_health;
 use crate::sim::Model;
 
 const TABLE: &str = "outages";
