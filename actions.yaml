@@ -39,8 +39,9 @@ restore:
     comes from the backup store instead, and is rebuilt while the cluster is still serving clients.
 
     The snapshot is verified first. Then, if the old cluster has a quorum, it is fenced so that it accepts no more
-    writes, and the restored cluster accepts writes only once the old members have lost their quorum. The previous data is
-    kept next to the new data, and the action rolls back to it if the restore fails.
+    writes. With more than one unit, the restored cluster accepts writes only after the action has ended and the old
+    members have lost their quorum. The previous data is kept next to the new data, and the action rolls back to it if the
+    restore fails.
   params:
     backup-id:
       type: string

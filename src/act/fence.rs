@@ -18,9 +18,12 @@ pub async fn set(world: &World) -> Result<Permission, StepError> {
 }
 
 pub(super) async fn lift(world: &World, number: u32) -> Result<(), StepError> {
-    Ok(cluster(world).await?.lift(|alarm| alarm.fenced_by() == Some(number)).await?)
+    Ok(cluster(world).await?.disarm_all(&[Alarm::fence(number)]).await?)
 }
 
 pub(super) async fn lift_hold(world: &World) -> Result<(), StepError> {
-    Ok(cluster(world).await?.lift(Alarm::is_hold).await?)
+    let client = cluster(world).await?;
+    let mut alarms = client.alarms().await?;
+    alarms.retain(Alarm::is_hold);
+    Ok(client.disarm_all(&alarms).await?)
 }

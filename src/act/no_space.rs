@@ -76,9 +76,7 @@ pub(super) async fn defragment_own_member(world: &World) -> Result<(), StepError
 
 pub(super) async fn disarm(world: &World) -> Result<(), StepError> {
     let client = own(world).await?;
-    for alarm in confirm_alarms(&client).await? {
-        client.disarm(&alarm).await?;
-    }
+    client.disarm_all(&confirm_alarms(&client).await?).await?;
     save(&NoSpaceRecord { disarmed_s: Some(world.now_s), ..world.host.member.no_space.clone() })?;
     prove_writes(&client, &world.unit).await.context("the database still rejects writes")?;
     if !world.attempts.done(StepKind::CompactFullDatabase) {

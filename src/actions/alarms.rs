@@ -29,14 +29,9 @@ pub(super) async fn disarm(observed: &Observed, tools: &Tools) -> Result<Report>
     }
     let cluster = Cluster::reach(&observed.local().await?).await?;
     let raised = cluster.client.alarms().await.context("cannot list the alarms")?;
-    let others = Vec::from_iter(raised.iter().copied().filter(|alarm| !alarm.is_set_by_restore()));
-    disarm_all(&cluster, &others).await?;
-    let lifted = cluster.client.lift(Alarm::is_set_by_restore).await;
-    lifted.context("cannot disarm the alarms of a restore; run the action again")?;
-    // Units may be waiting to join, and Juju would not run a hook on them until `update-status`.
-    if raised.iter().any(Alarm::is_set_by_restore)
-        && let Ok(world) = observed.world()
-    {
+    cluster.client.disarm_all(&raised).await.context("cannot disarm the alarms; run the action again")?;
+    // Units may be waiting to join, even for a hold that has already ended, and would have no hook until `update-status`.
+    if let Ok(world) = observed.world() {
         publish::wake_peers(world, tools).await?;
     }
     let left = cluster.client.alarms().await.context("cannot list the alarms again")?;
@@ -55,19 +50,10 @@ pub(super) async fn disarm(observed: &Observed, tools: &Tools) -> Result<Report>
     Ok(Report { results, failure })
 }
 
-/// One at a time, since etcd disarms one alarm of one member per request.
-pub(super) async fn disarm_all(cluster: &Cluster, alarms: &[Alarm]) -> Result<()> {
-    for alarm in alarms {
-        let disarmed = cluster.client.disarm(alarm).await;
-        disarmed.with_context(|| format!("cannot disarm {}; run the action again", in_words(&[*alarm])))?;
-    }
-    Ok(())
-}
-
 /// `NOSPACE on member 8e9e05c52164694d`, or `none`.
 pub(super) fn in_words(alarms: &[Alarm]) -> String {
     let words = alarms.iter().map(|alarm| match (alarm.fenced_by(), alarm.member) {
-        _ if alarm.is_hold() => "a hold on writes (set by a restore until the old members stop)".to_owned(),
+        _ if alarm.is_hold() => "a hold on writes (set by a restore until it has finished)".to_owned(),
         (Some(number), _) => format!("{} (set by a restore on unit {number} to block writes)", alarm.kind),
         (None, Some(member)) => format!("{} on member {member}", alarm.kind),
         (None, None) => alarm.kind.to_string(),

@@ -8,7 +8,7 @@ use etcd_charm_rules::decide::reports::checkup::Kubernetes;
 use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::limits::FILLING_PERCENT;
 
-use super::alarms::{disarm_all, in_words, of_kind};
+use super::alarms::{in_words, of_kind};
 use super::call::Seen;
 use super::cluster::Cluster;
 use super::defrag::rolling::{Rolling, targets};
@@ -135,7 +135,7 @@ async fn disarm(cluster: &Cluster, unit: &UnitName, results: &mut Results) -> Re
     if raised.is_empty() {
         return Ok(());
     }
-    disarm_all(cluster, &raised).await?;
+    cluster.client.disarm_all(&raised).await.context("cannot disarm the alarms; run the action again")?;
     // If the database is still too full, the next write raises the alarm again: better this one than a
     // client's.
     if let Err(error) = prove_writes(&cluster.client, unit).await {

@@ -89,10 +89,10 @@ async fn confirm(world: &World, tools: &Tools, results: &mut Results) -> Result<
 /// Reports that the members agree, and lets the cluster take writes if etcd's own check had stopped them.
 async fn conclude(output: &str, world: &World, results: &mut Results) -> Result<()> {
     let client = voter(world).await?;
-    let raised = alarms::of_kind(&client.alarms().await?, AlarmKind::Corrupt);
-    for alarm in raised.iter().filter(|alarm| !alarm.is_set_by_restore()) {
-        client.disarm(alarm).await.context("cannot disarm the CORRUPT alarm; run the alarm-disarm action")?;
-    }
+    let mut raised = alarms::of_kind(&client.alarms().await?, AlarmKind::Corrupt);
+    raised.retain(|alarm| !alarm.is_set_by_restore());
+    let disarmed = client.disarm_all(&raised).await;
+    disarmed.context("cannot disarm the CORRUPT alarm; run the alarm-disarm action")?;
     results.insert("output".to_owned(), output.to_owned());
     if let Some(warning) = backup_warning(world) {
         results.extend([warning]);

@@ -261,9 +261,7 @@ async fn remaining_hold(call: Call<'_>) -> Option<String> {
         Ok(Seen { world, .. }) if world.etcd.alarms.known().is_some() => {
             Some(hold::status(&world)?.to_string())
         }
-        _ => Some(
-            "the restored cluster may reject writes until the old members stop; see juju status".to_owned(),
-        ),
+        _ => Some("the restored cluster may still reject writes; see juju status".to_owned()),
     }
 }
 

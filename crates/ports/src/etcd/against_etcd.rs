@@ -439,6 +439,25 @@ async fn a_full_database_raises_an_alarm_that_can_be_cleared() {
 }
 
 #[tokio::test]
+async fn a_write_that_a_full_database_has_rejected_stays_rejected_after_a_crash() {
+    let pki = Pki::new();
+    for binaries in binaries() {
+        let mut server = Server::alone(&binaries, &pki).await;
+        let alarm = Alarm { member: Some(MemberId(7)), kind: AlarmKind::NoSpace };
+        server.client.put(b"deleted", b"").await.unwrap();
+        server.client.raise(&alarm).await.unwrap();
+        // A deletion moves the point from which etcd replays its log past the start of the alarm.
+        server.client.delete(b"deleted").await.unwrap();
+        assert!(matches!(server.client.put(b"rejected", b"").await, Err(Error::NoSpace)));
+        server.client.disarm_all(&[alarm]).await.unwrap();
+        server.commit().await;
+        server.restart(&binaries).await;
+        server = server.serving().await;
+        assert_eq!(server.client.get(b"rejected").await.unwrap(), None, "{}", binaries.version);
+    }
+}
+
+#[tokio::test]
 async fn unreachable_members_are_distinguished() {
     let (pki, stranger) = (Pki::new(), Pki::new());
     let nobody = Client::connect(&free_url(), &pki.credentials).unwrap();

@@ -102,7 +102,7 @@ mod tests {
                 server.restart_with(&binaries, |settings| settings.snapshot_count = 10_000).await;
                 server = server.serving().await;
                 assert!(matches!(server.client.put(b"key", b"").await, Err(Error::Corrupt)), "{version}");
-                server.client.lift(|alarm| *alarm == Alarm::fence(7)).await.unwrap();
+                server.client.disarm_all(&[Alarm::fence(7)]).await.unwrap();
                 server.commit().await;
                 server.restart(&binaries).await;
                 server = server.serving().await;

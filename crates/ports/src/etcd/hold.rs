@@ -1,11 +1,9 @@
-//! The hold that keeps a restored cluster from accepting writes while the cluster that it replaces can still serve
-//! reads. Like [the fence](super::fence), it consists of CORRUPT alarms in the names of members that do not exist. It has
-//! one for each awaited member, so the cluster itself records what it waits for.
+//! The hold that keeps a restored cluster from accepting writes while the restore can be rolled back, or the cluster that
+//! it replaces can still serve reads. Like [the fence](super::fence), it consists of CORRUPT alarms in the names of members
+//! that do not exist. It has one for each awaited member, so the cluster itself records what it waits for.
 
 use std::collections::BTreeSet;
 
-use super::Result;
-use super::client::Client;
 use super::member::{Alarm, AlarmKind, MemberId};
 
 /// The upper half of such a member's ID. The lower half has the quorum in its first byte, and then the number.
@@ -64,27 +62,6 @@ impl Alarm {
     /// Whether it is a fence or part of a hold. Such an alarm says nothing about the data.
     pub fn is_set_by_restore(&self) -> bool {
         self.fenced_by().is_some() || self.is_hold()
-    }
-}
-
-impl Client {
-    /// Lifts the fences, or the parts of a hold, that `is_selected` accepts.
-    pub async fn lift(&self, is_selected: impl Fn(&Alarm) -> bool) -> Result<()> {
-        let mut alarms = self.alarms().await?;
-        let is_last = alarms.iter().all(&is_selected);
-        alarms.retain(is_selected);
-        for alarm in &alarms {
-            self.disarm(alarm).await?;
-        }
-        if alarms.is_empty() || !is_last {
-            return Ok(());
-        }
-        // After a raft snapshot under these alarms, etcd 3.4 replays its log from behind their start. If it restarted
-        // before the next write, it would then accept the writes that it had rejected.
-        if let Err(error) = self.save_index().await {
-            tracing::warn!(%error, "could not write a key after lifting a restore's alarms");
-        }
-        Ok(())
     }
 }
 

@@ -147,6 +147,22 @@ impl Client {
         self.change_alarm("alarm disarm", AlarmAction::Deactivate, alarm).await
     }
 
+    /// Disarms these alarms in order to resume writes, and then writes a key. etcd 3.4 can otherwise replay its log from
+    /// the middle of an alarm if it restarts before a client's write, and apply the writes that the alarm had rejected.
+    pub async fn disarm_all(&self, alarms: &[Alarm]) -> Result<()> {
+        if alarms.is_empty() {
+            return Ok(());
+        }
+        for alarm in alarms {
+            self.disarm(alarm).await?;
+        }
+        // Another alarm or a full database rejects this write, and the alarms are disarmed all the same.
+        if let Err(error) = self.save_index().await {
+            tracing::warn!(%error, "could not write a key after disarming alarms");
+        }
+        Ok(())
+    }
+
     async fn change_alarm(&self, call: &'static str, action: AlarmAction, alarm: &Alarm) -> Result<()> {
         let kind = match alarm.kind {
             AlarmKind::NoSpace => AlarmType::Nospace,

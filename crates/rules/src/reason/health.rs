@@ -146,8 +146,8 @@ reasons! {
             | "Waiting for the old members to stop, which blocks writes",
         help: "After a restore, each of the other units stops its old member in its next hook. The restored cluster \
             accepts writes, and the other units join it, as soon as at most one old member responds. If this status \
-            stays, check the Juju agents of the named units. After `alarm-disarm`, clients of the old members can still read the \
-            discarded data until those members stop.";
+            stays, check the Juju agents of the named units. After `alarm-disarm`, clients of the old members can \
+            still read the discarded data until those members stop.";
     HoldAwaitsHook { remedy: Advice = "juju run etcd/0 alarm-disarm" }
         Waiting: "Waiting for the next hook to let the restored cluster accept writes; to accept writes now: {remedy}",
         short: "Waiting for the next hook to let the restored cluster accept writes",

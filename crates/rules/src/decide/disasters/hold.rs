@@ -1,5 +1,6 @@
 //! The fence stops the old cluster's writes, but its other members serve reads until their units learn of the restore.
-//! So the restored cluster starts under a hold, which rejects its writes.
+//! Until the announcement, a new leader would also have the restore rolled back. So the restored cluster starts under a
+//! hold, which rejects its writes.
 //!
 //! Invariant: after the restored cluster's first write, the old one serves no linearizable read. The hold is lifted only
 //! once too few old members respond for any quorum that they could still form, or by an operator. No hook lifts
