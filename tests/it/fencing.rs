@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::PRESENT;
 use crate::holding::put_once_the_hold_ends;
 use crate::restoring::{fetched_snapshot, keys};
-use crate::sim::Model;
+use crate::sim::{Model, wait_until};
 
 /// Makes the starts of etcd on a unit wait until a file says how they end, except once a restore is undone.
 const HOLD: &str = r#"rm -f /run/held /run/outcome
@@ -32,6 +32,13 @@ fn held(model: &Model, words: &[&str]) -> Child {
 fn said(action: Child) -> String {
     let ended = action.wait_with_output().unwrap();
     String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned()
+}
+
+/// Kills a restore on etcd/0 once its data is in place, and leaves etcd stopped.
+fn kill_restore_before_start(model: &Model) {
+    let action = held(model, &["restore"]);
+    model.harm("etcd/0", "pkill -KILL -x dispatch; systemctl stop snap.etcd.etcd");
+    said(action);
 }
 
 fn refusal(model: &Model, unit: &str, words: &str) -> String {
@@ -79,9 +86,7 @@ fn the_old_cluster_accepts_no_write_unless_the_restore_is_undone() {
     model.check_all().settle(3);
     model.run_action("etcd/0", &["remove-old-data", "confirm=true"]);
 
-    let action = held(&model, &["restore"]);
-    model.harm("etcd/0", "pkill -KILL -x dispatch; systemctl stop snap.etcd.etcd");
-    said(action);
+    kill_restore_before_start(&model);
     assert!(refusal(&model, "etcd/1", "put key value").contains("corrupt cluster"));
     model.check("etcd/0").check_all().settle(3);
     assert!(keys(&model, "etcd/0", "compare", 300, "new-"), "the previous data is back");
@@ -146,12 +151,10 @@ mod long {
         attach_plain_snapshot(&model, "etcd/0", "");
         model.settle(2);
         model.etcdctl("etcd/0", "put after saving");
-        let action = held(&model, &["restore"]);
-        model.harm("etcd/0", "pkill -KILL -x dispatch; systemctl stop snap.etcd.etcd");
-        said(action);
+        kill_restore_before_start(&model);
         model.shell("etcd/0", &format!("{START}; systemctl start snap.etcd.etcd"));
         let read = || model.etcdctl("etcd/0", "get after 2>&1 || true");
-        crate::sim::wait_until("the restored data", || read().is_empty());
+        wait_until("the restored data", || read().is_empty());
         assert!(refusal(&model, "etcd/0", "put key value").contains("corrupt cluster"));
 
         model.make_leader("etcd/1").check_all().settle(2);

@@ -205,7 +205,11 @@ fn after_a_join_during_a_hold_etcd_3_4_can_apply_the_rejected_writes() {
         hold_writes(&data, &hold()).unwrap();
         let first = [Server::start_on(&data, &binaries, wanted, &pki).serving().await];
         let mut joined = join(&binaries, &pki, &first, settings("joined", &pki), true).await;
-        assert!(is_rejected(&joined).await, "{version}");
+        assert!(is_rejected(&joined).await, "{version}: on a new member");
+        assert_eq!(Hold::of(&joined.client.alarms().await.unwrap()), Some(hold()), "{version}");
+        assert!(!joined.client.status().await.unwrap().reports_corruption(), "{version}");
+        joined.restart(&binaries).await;
+        assert!(is_rejected(&joined).await, "{version}: after its crash");
         let has_applied = applies_rejected_write_after_crash(&mut joined, &binaries).await;
         assert_eq!(has_applied, version.minor_version() == Minor { major: 3, minor: 4 }, "{version}");
     });
