@@ -140,7 +140,7 @@ options:
       What clients are allowed to do. With `full`, every client has full access. With `by_role`, the charm enables etcd
       authentication and creates a user for each relation, and for each person named in the `package-client-credentials`
       action. Use `client_prefixes` to restrict these users to key prefixes. The `etcd-client` endpoint requires
-      `by_role`. Resetting this option immediately lets every client read and write all keys.
+      `by_role`. Resetting this option lets every client read and write all keys, without a grace period.
 
       With `by_role`, clients that use etcd's JSON gateway or plain HTTP must log in with a password (see
       `password-login` in the `package-client-credentials` action). Without a password login, Patroni stops working and
@@ -159,7 +159,7 @@ options:
 
       Unlisted people, and unlisted applications on `db` or `proxy`, get the `root` role, which Kubernetes needs. As a
       name, `*` means all unlisted clients; as a prefix, it means all keys. For example, `*=/sandbox/,k8s=*` restricts
-      every client except k8s to /sandbox/. Resetting this option immediately lifts these restrictions.
+      every client except k8s to /sandbox/. Resetting this option lifts these restrictions, without a grace period.
   quota_backend_bytes:
     type: int
     default: 0
