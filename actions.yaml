@@ -1,19 +1,11 @@
 health:
-  description: |
-    Show the health of the cluster. The output begins with each problem and its remedy, followed by a table of the
-    members. If the cluster is unhealthy, the action fails, and its message is the diagnosis. `status` has this unit's
-    full status, and `diagnosis` has the current problem if the last hook did not report it. The last result,
-    `what-was-found`, repeats the problems and warnings.
-
-    The other results describe each member, the alarms, the certificates, the backups, this unit's disk, the clients that
-    its member has rejected (`clients`), and known problems in the etcd version (`advice`).
+  description: >-
+    Show the health of the cluster: each problem with its remedy, then the members. Fails if the cluster is unhealthy.
   params: {}
   additionalProperties: false
 snapshot:
-  description: |
-    Take a snapshot of the whole database, verify it, and save it on this unit as etcd-snapshot-<date>-<time>.tar.gz
-    (UTC), readable only by its owner. The snapshot contains at least every write up to the revision in the
-    `snapshot.revision` result. `snapshot.keys` is the number of keys at that revision.
+  description: >-
+    Save a verified snapshot of the whole database in a file on this unit.
   params:
     target:
       type: string
@@ -30,18 +22,9 @@ snapshot:
         that the v2 store is enabled (see the `enable_v2` option) and contains keys.
   additionalProperties: false
 restore:
-  description: |
-    Replace the cluster's data with a snapshot or a backup. Run this action on the leader; the other units rejoin
-    automatically. If the cluster has lost all its data, the action starts a new cluster from the restored data.
-
-    By default, the data comes from the attached `snapshot` resource, which can be a snapshot, a member's database or a
-    data directory, either as is or in gzip, tar or zip format. If you set `backup-id`, `revision` or `time`, the data
-    comes from the backup store instead, and is rebuilt while the cluster is still serving clients.
-
-    The snapshot is verified first. Then, if the old cluster has a quorum, it is fenced so that it accepts no more
-    writes. With more than one unit, the restored cluster accepts writes only after the action has ended and the old
-    members have lost their quorum. The previous data is kept next to the new data, and the action rolls back to it if the
-    restore fails.
+  description: >-
+    Replace the cluster's data with a snapshot or a backup. Discards all later writes, and restarts every member. Run on
+    the leader.
   params:
     backup-id:
       type: string
@@ -103,16 +86,8 @@ restore:
         because only `snapshot keys-version=v2` saves them.
   additionalProperties: false
 list-changes:
-  description: |
-    Find a mistake in the change log, which is kept in the backup store and records every write to etcd. The action
-    never shows values, and changes nothing.
-
-    It groups related changes into bursts, each with a command to undo it. Deletions come first: those still in
-    progress, then the rest by size. Edits follow, newest first, with the changed fields. The action also lists created
-    keys, and changes that a Kubernetes controller may have made. Routine deletions, such as those of keys with a lease,
-    are counted but not listed. Updates to a Kubernetes object's status are not treated as edits.
-
-    With `prefix` or `namespace`, it also lists recent writes. With `key`, it lists every write to that key.
+  description: >-
+    Find a mistake, such as a deletion, in the change log, and show the command that undoes it. Changes nothing.
   params:
     since:
       type: string
@@ -147,12 +122,9 @@ list-changes:
         the path of a file on the unit. Do not pass the key itself. Defaults to the `backup_identity` option.
   additionalProperties: false
 restore-keys:
-  description: |
-    Restore keys in the running cluster to their exact values at an earlier revision. The keys are written as new
-    revisions while etcd keeps serving. Keys with a lease, and keys that clients write during the action, are skipped.
-
-    Without `confirm=true`, the action only previews the keys and fields that will change. It is safe to run again, and
-    its result includes the command that reverses it.
+  description: >-
+    Restore selected keys to their exact values at an earlier revision, while etcd keeps serving. Can overwrite current
+    values. Only previews without `confirm=true`.
   params:
     prefix:
       type: string
@@ -232,21 +204,12 @@ restore-keys:
         object is marked for deletion again. Without `confirm=true`, the action only shows a preview.
   additionalProperties: false
 checkup:
-  description: |
-    Check whether the cluster is ready for production. The checks cover options, alarms, voting members and availability
-    zones, backups, monitoring, the client port, compaction, the etcd version, and this unit's disk speed and free
-    space. Each check reports either `ok` or what to run to fix it. The `steps` result lists these commands in the order
-    to run them.
-
-    The action also compares the members' data, which reads each database. If the data differs, the units report this in
-    their status. Nothing else is changed. The `usage` result shows the largest key prefixes and the keys with the most
-    revisions, without their values.
+  description: >-
+    Check whether the cluster is ready for production, and list the commands that fix what is not.
   additionalProperties: false
 cis-benchmark:
-  description: |
-    Run the etcd checks of the CIS Kubernetes Benchmark (1.1.11, 1.1.12 and 2.1 to 2.7) against this unit's running
-    member, and save the report in /home/ubuntu/cis-benchmark.txt. The action downloads nothing, and succeeds even if
-    checks fail.
+  description: >-
+    Run the etcd checks of the CIS Kubernetes Benchmark against this unit's running member.
   params:
     apply:
       type: string
@@ -263,13 +226,8 @@ cis-benchmark:
       description: Has no effect. Accepted for compatibility with scripts written for the Python charm.
   additionalProperties: false
 create-backup:
-  description: |
-    Take a full backup of this unit's member now, write it to the backup store, and verify it by reading it back.
-
-    A lower `backup_keep`, `backup_retention` or `backup_log_window` keeps its delay of a day. The exception is a
-    `backup_directory` that is too full for this backup, if the lower setting may free enough space. The action then
-    applies that setting, retries once, and reports what it deleted in `backup.retention-applied`. A directory must keep
-    a reserve free, and on etcd's own disk also as much as etcd's quota.
+  description: >-
+    Write a full backup of this unit's member to the backup store now, and verify it. Can delete expired backups.
   params:
     accept-loss:
       type: boolean
@@ -287,9 +245,8 @@ create-backup:
         backups are deleted before the new one is taken, so that a full store has space for it. This cannot be undone.
   additionalProperties: false
 list-backups:
-  description: |
-    List the full backups of every application in the backup store, the revisions and times that can be restored, any
-    gaps in the change log, and the last restore drill. No private key is needed.
+  description: >-
+    List the full backups in the backup store, and the revisions and times that can be restored.
   params:
     source:
       type: string
@@ -298,9 +255,8 @@ list-backups:
         List only the backups of the named application. This is faster if many applications share the backup store.
   additionalProperties: false
 verify-backup:
-  description: |
-    Run a restore drill now. The drill rebuilds the cluster's current revision from the backup store, opens it in a
-    temporary etcd on this unit, and compares its hash with the cluster's. The cluster is not changed.
+  description: >-
+    Run a restore drill (a test restore) now. The cluster is not changed.
   params:
     backup-id:
       type: string
@@ -317,10 +273,8 @@ verify-backup:
         the path of a file on the unit. Do not pass the key itself. Defaults to the `backup_identity` option.
   additionalProperties: false
 package-client-credentials:
-  description: |
-    Package the credentials that an external client needs (a key, a certificate, the CA, and a README with commands to
-    copy) as /home/ubuntu/etcd_credentials.tar.gz, readable only by its owner. The action first removes the previous
-    archive, so a failure leaves none. The older name, etcd_client_credentials.tar.gz, is a link to the archive.
+  description: >-
+    Package a key, a certificate and the CA for an external client, as /home/ubuntu/etcd_credentials.tar.gz.
   params:
     name:
       type: string
@@ -374,20 +328,13 @@ generate-client-certificates:
       description: See `package-client-credentials`.
   additionalProperties: false
 list-clients:
-  description: |
-    List the related applications and people that have credentials, with their permissions and the expiration dates of
-    their credentials.
+  description: >-
+    List the related applications and people that have credentials, with their permissions and expiration dates.
   params: {}
   additionalProperties: false
 revoke-client:
-  description: |
-    Revoke a client's credentials. Run this action on the leader. New connections are rejected immediately, and the
-    members restart one at a time to close existing connections. A member that cannot restart yet resets the connections
-    of all clients on other machines instead.
-
-    If you revoke the shared client certificate or the certificate of a related application, the charm replaces it with
-    a new one. Revoking either requires `client_authority=own`. For a consumer on the `etcd-client` endpoint, remove its
-    relation instead.
+  description: >-
+    Revoke a client's credentials. The members restart one at a time. Run on the leader.
   params:
     name:
       type: string
@@ -395,12 +342,9 @@ revoke-client:
       description: The name of the client, as shown by `list-clients`.
   additionalProperties: false
 rotate-ca:
-  description: |
-    Replace the member CA, the client CA and the internal server CA, if there is one, and every key that they have
-    certified. On etcd 3.4, also request new server keys from a certificate provider. Run this action on the leader while
-    all members are up, for example after a key was stolen. The members restart one at a time, several times. Related
-    applications get new certificates, and named clients need new credentials from `package-client-credentials`; both
-    have `ca_change_delay` to load them. The units are `waiting` until the old keys no longer work.
+  description: >-
+    Replace the charm's CAs and every key that they have certified. The members restart one at a time. Only previews
+    without `confirm=true`. Run on the leader.
   params:
     confirm:
       type: boolean
@@ -408,23 +352,14 @@ rotate-ca:
       description: Start the rotation. Without this, the action only shows who would be affected.
   additionalProperties: false
 install:
-  description: |
-    Replace the etcd snap on this unit with the attached `etcd` resource (and the `core` resource, if attached). The
-    data is kept. The attached snap can have the installed version or a later one, up to the next minor version (for
-    example, from 3.4 to 3.5). An earlier version is accepted only if the `downgrade` action has prepared the cluster
-    for it. Only one unit restarts at a time. If the new snap fails to serve clients, the unit rolls back.
+  description: >-
+    Replace the etcd snap on this unit with the attached `etcd` resource. Restarts the member, and keeps its data.
   params: {}
   additionalProperties: false
 upgrade:
-  description: |
-    Upgrade all units to the current snap revision in their channel or, if etcd was installed from an attached snap, to
-    the `etcd` resource that is attached now. Run this action on the leader. The units upgrade one at a time while the
-    others keep serving. If the new etcd fails to serve clients on a unit, that unit rolls back.
-
-    With snapd 2.58 or later, automatic refreshes of the etcd snap are held, so patch releases are installed only by
-    this action or on the schedule in the `upgrade_window` option. To move to another minor version, set the `channel`
-    option. This action does not apply if etcd was installed from an upstream release; change the `bin-source` option
-    instead.
+  description: >-
+    Upgrade all units to the current snap in their channel, or to the attached snap. The members restart one at a time.
+    Run on the leader.
   params:
     check:
       type: boolean
@@ -434,14 +369,9 @@ upgrade:
         unit.
   additionalProperties: false
 downgrade:
-  description: |
-    Prepare a cluster that runs etcd 3.6 or later for a downgrade to the previous minor version. Run this action on the
-    leader. It saves a snapshot first.
-
-    Afterwards, set `channel` or `bin-source` to the previous minor version, and the units will downgrade one at a time.
-    If the option already names that version, they start at once; otherwise the action restarts nothing. If etcd was
-    installed from an attached snap, attach a snap of that version instead, and run the `install` action on one unit at
-    a time.
+  description: >-
+    Prepare etcd 3.6 or later for a downgrade by one minor version. The members restart one at a time once an option
+    names that version. Run on the leader.
   params:
     check:
       type: boolean
@@ -455,11 +385,8 @@ downgrade:
         downgraded.
   additionalProperties: false
 snap-upgrade:
-  description: |
-    Migrate this unit from the Debian package of etcd to the snap. In a single-member cluster, the data is copied. In a
-    larger cluster, this member's data is moved while the other members keep serving. The package is purged only after
-    etcd from the snap is healthy; until then, the package's service can be started again. The action shows the
-    package's etcd settings, and keeps a copy of them next to the package's data.
+  description: >-
+    Migrate this unit from the Debian package of etcd to the snap. Restarts the member, and purges the package.
   params:
     use-resource:
       type: boolean
@@ -483,9 +410,8 @@ alarm-disarm:
   params: {}
   additionalProperties: false
 compact:
-  description: |
-    Discard the old values of all keys up to a revision. To return the freed space to the file system, run
-    `defrag local=true` on all units afterwards.
+  description: >-
+    Discard the old values of all keys up to a revision.
   params:
     revision:
       type: [string, integer]
@@ -499,11 +425,8 @@ compact:
         if possible). The other members remove them shortly afterwards.
   additionalProperties: false
 defrag:
-  description: |
-    Defragment the databases of all members while they run, one at a time and with the raft leader last. Requests to a
-    member wait or fail while it is being defragmented; `local=true` avoids this.
-    The action runs only if all members are healthy and no member is joining, or if the database is full. If a unit has
-    too little free disk space, the action defragments the other members, and then fails with the name of that unit.
+  description: >-
+    Defragment the members' databases one at a time. Requests to a member wait or fail while it is being defragmented.
   params:
     local:
       type: boolean
@@ -514,26 +437,15 @@ defrag:
         `nftables` package, a healthy cluster, and no alarm. With a single member, the parameter makes no difference.
   additionalProperties: false
 maintain:
-  description: |
-    Free up space in a full database. The action compacts to the current revision, defragments the members one at a time
-    with the raft leader last, and disarms the NOSPACE alarm. While that alarm is active, it skips members that are down,
-    and waits for a member that the charm is already defragmenting. Like `defrag`, it fails if a unit lacks disk space.
-    The `usage` result shows the largest key prefixes and the keys with the most revisions before the compaction. It is
-    safe to run again.
+  description: >-
+    Free up space in a full database: discard all old revisions, defragment the members one at a time, and disarm the
+    NOSPACE alarm.
   params: {}
   additionalProperties: false
 recover-quorum:
-  description: |
-    Recover a cluster that has permanently lost its quorum. This unit's member becomes the only member of the cluster,
-    with the data that it has. New units then join this cluster. Lost units that return move their old data aside and
-    join too. This unit's previous data is kept at the path in the `kept.path` result.
-
-    Run the action on only one surviving member: the one with the most recent data. On any other member, the action
-    refuses to perform the recovery. Without `confirm=true`, it changes nothing, shows where each surviving member's
-    write-ahead log ends, and names the member with the most recent data.
-
-    The action also refuses if the cluster still responds with a quorum, if another unit reports a quorum, if a majority
-    of the units are up, or if the write-ahead log of a reachable unit cannot be compared.
+  description: >-
+    After a permanent loss of quorum, restart this unit's member as the only member. Discards writes that only the lost
+    members had. Only previews without `confirm=true`.
   params:
     confirm:
       type: boolean
@@ -547,10 +459,8 @@ recover-quorum:
         when the write-ahead logs are compared. Required if the unreachable units could form a quorum among themselves.
   additionalProperties: false
 pause:
-  description: |
-    Stop this unit's member for maintenance on its machine, after transferring raft leadership if necessary. The member
-    stays stopped, even across hooks and reboots, until you run the `resume` action. Meanwhile, the other members
-    postpone restarts and upgrades. The action refuses if the other members would be left without a quorum.
+  description: >-
+    Stop this unit's member for maintenance on its machine, until you run the `resume` action.
   params:
     force:
       type: boolean
@@ -558,11 +468,8 @@ pause:
       description: Set to true to stop the member even if the cluster will then be unable to accept writes.
   additionalProperties: false
 replace-data:
-  description: |
-    Replace the data of this unit's member with the data of the other members. The action first compares all members. A
-    majority of the cluster, not counting this member, must have identical data. The member then leaves the cluster and
-    rejoins it; its old data is moved aside and kept. If all members have the same data afterwards, any CORRUPT alarm is
-    disarmed. On a unit that is being removed, the member only leaves.
+  description: >-
+    Stop this unit's member, and replace its data with that of the other members. The old data is moved aside and kept.
   params:
     force:
       type: boolean
@@ -572,32 +479,25 @@ replace-data:
         other voting members must respond to the comparison.
   additionalProperties: false
 resume:
-  description: |
-    Start this unit's member after the `pause` action, and wait until it has caught up. If the cluster was restored in
-    the meantime, the unit moves its data aside and rejoins the cluster.
+  description: >-
+    Start this unit's member after the `pause` action, and wait until it has caught up.
   params: {}
   additionalProperties: false
 restart:
-  description: |
-    Restart this unit's member as soon as all other members are healthy, and wait until it has caught up. If you run the
-    action on several units, they restart one at a time. In a cluster of one or two members, a restart interrupts
-    writes. A member that lags needs only a quorum of the others to be healthy. If etcd is not running and the unit is
-    not paused, the action starts it.
+  description: >-
+    Restart this unit's member as soon as all other members are healthy. Interrupts writes in a cluster of one or two
+    members.
   params: {}
   additionalProperties: false
 retry-change:
-  description: |
-    Retry a configuration change or an etcd version change that this unit has rolled back. Fix the cause first, then run
-    the action on the unit named in the status. That unit's member restarts, and if it serves clients again, the other
-    units apply the change too.
+  description: >-
+    Retry a change of the configuration or the etcd version that this unit has rolled back. Restarts the member.
   params: {}
   additionalProperties: false
 remove-old-data:
-  description: |
-    Delete old data from this unit: the copies kept when its member was removed, restored, replaced or moved, the
-    snapshots saved before upgrades, and files left behind by an interrupted restore or move. It also deletes a built-in
-    backup store that was replaced or turned off, and other applications' backups and copies in that store's directory.
-    Without `confirm=true`, the action only lists this data. It runs only while the cluster has a quorum.
+  description: >-
+    Permanently delete old copies of etcd's data and unused built-in backups from this unit. Only lists them without
+    `confirm=true`.
   params:
     confirm:
       type: boolean
@@ -605,9 +505,7 @@ remove-old-data:
       description: Set to true to delete the old data. It cannot be recovered.
   additionalProperties: false
 debug:
-  description: |
-    Save a support bundle on this unit as /home/ubuntu/etcd-debug-<date>-<time>.tar.gz (UTC), readable only by its
-    owner. The bundle contains the logs of etcd and the backup service, etcd's configuration and metrics, the options,
-    the health of the members and the backups, and details of the machine, but no secrets.
+  description: >-
+    Save a support bundle with logs, configuration and health, but no secrets, in /home/ubuntu on this unit.
   params: {}
   additionalProperties: false

@@ -1,11 +1,15 @@
 //! Reference pages generated from what Juju reads, so that the two cannot differ. `scripts/reference` writes
 //! them.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
 use serde_json::{Map, Value};
+
+/// The most characters in an action's description. `juju actions` prints every description in full.
+const DESCRIPTION_MAX: usize = 200;
 
 /// Compares a page of docs/reference with the expected text, or writes it for `scripts/reference`.
 fn check(name: &str, wanted: &str) {
@@ -38,8 +42,10 @@ fn options_are_those_of_config_yaml() {
 
 #[test]
 fn actions_are_those_of_actions_yaml() {
-    let actions: Map<String, Value> = yaml_serde::from_str(include_str!("../../actions.yaml")).unwrap();
-    let mut page = "# Actions\n\nGenerated from `actions.yaml` by `scripts/reference`. Run an action with `juju run UNIT ACTION \
+    let actions = declared_actions();
+    let details = action_details();
+    let mut page = "# Actions\n\nGenerated from `actions.yaml` and `actions.md.in` by `scripts/reference`. \
+                    Run an action with `juju run UNIT ACTION \
                     [PARAMETER=VALUE…]`. If it fails, it says why and what to do, but `juju run` still exits with \
                     0: see [actions in scripts](../how-to/automate.md#run-an-action).\n"
         .to_owned();
@@ -48,6 +54,9 @@ fn actions_are_those_of_actions_yaml() {
     page += &parameter_table(&shared);
     for (name, action) in &actions {
         let _ = writeln!(page, "\n## {name}\n\n{}", cell(action));
+        if let Some(text) = details.get(name.as_str()) {
+            let _ = writeln!(page, "\n{text}");
+        }
         if is_alias(action) {
             continue;
         }
@@ -62,6 +71,44 @@ fn actions_are_those_of_actions_yaml() {
         }
     }
     check("actions.md", &page);
+}
+
+#[test]
+fn descriptions_are_those_of_a_short_list_of_actions() {
+    for (name, action) in declared_actions() {
+        let length = action["description"].as_str().unwrap().trim().chars().count();
+        assert!(
+            length <= DESCRIPTION_MAX,
+            "actions.yaml: the description of {name} has {length} characters, and the limit is \
+             {DESCRIPTION_MAX}: move the details to its parameters or to docs/reference/actions.md.in"
+        );
+    }
+}
+
+#[test]
+fn actions_with_details_are_those_of_actions_yaml() {
+    let actions = declared_actions();
+    for name in action_details().into_keys() {
+        assert!(
+            actions.contains_key(name),
+            "docs/reference/actions.md.in: {name} is not in actions.yaml: rename or remove its section"
+        );
+    }
+}
+
+fn declared_actions() -> Map<String, Value> {
+    yaml_serde::from_str(include_str!("../../actions.yaml")).unwrap()
+}
+
+/// The text of each section of `actions.md.in`, by its heading.
+fn action_details() -> BTreeMap<&'static str, &'static str> {
+    let mut details = BTreeMap::new();
+    for section in include_str!("../../docs/reference/actions.md.in").split("\n## ").skip(1) {
+        let (name, text) = section.split_once('\n').unwrap_or((section, ""));
+        let earlier = details.insert(name, text.trim());
+        assert!(earlier.is_none(), "docs/reference/actions.md.in: {name} has two sections: merge them");
+    }
+    details
 }
 
 type Parameters = Vec<(String, Value)>;
