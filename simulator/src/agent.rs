@@ -213,6 +213,10 @@ impl Agent {
             Operation::ReplaceFiles => self.replace_files_under_hook(),
             Operation::Action(task) => self.run_action(task).await,
             Operation::Provision(storage) => self.provision(&storage).await,
+            Operation::Release(storage) => {
+                self.detach(&storage).await;
+                self.engine.store.update(|model| model.release_storage(&storage));
+            }
             Operation::Finish => {}
         }
     }

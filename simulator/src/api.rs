@@ -286,6 +286,14 @@ pub enum Lab {
     },
     /// Undo fill-disk
     FreeDisk { unit: String },
+    /// Keep storage that is added to a unit from now on in the state "attaching". The unit need not exist yet
+    StallStorage { unit: String },
+    /// Undo stall-storage, so that the unit's storage arrives
+    ResumeStorage { unit: String },
+    /// Make Juju report that the device of attached block storage (data/0) has vanished; the machine keeps it
+    HideDevice { storage: String },
+    /// Undo hide-device
+    RevealDevice { storage: String },
     /// Make every query about a relation (db:7) fail while units still list it, as after remove-saas --force
     HideRelation { relation: String },
     /// Undo hide-relation

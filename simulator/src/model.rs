@@ -29,7 +29,7 @@ pub use entity::{
 };
 pub use integrate::IMPLICIT;
 pub use relation::{Bag, Offer, Relation, RelationEnd, application_of, overlay};
-pub use secret::{Consumer, Rotation, RotationName, Secret, SecretOwner, SecretRevision};
+pub use secret::{Rotation, RotationName, Secret, SecretOwner, SecretRevision, is_secret_id};
 pub use storage::StorageInstance;
 pub use store::Store;
 pub use version::JujuVersion;
@@ -56,6 +56,9 @@ pub struct Model {
     pub relations: BTreeMap<u64, Relation>,
     /// Storage instances by id (`data/0`).
     pub storage: BTreeMap<String, StorageInstance>,
+    /// The units whose new storage does not arrive (`lab stall-storage`).
+    #[serde(default)]
+    pub stalled_storage: BTreeSet<String>,
     /// Secrets by id (20 characters, without `secret:`).
     pub secrets: BTreeMap<String, Secret>,
     pub tasks: BTreeMap<u64, TaskRecord>,
@@ -188,10 +191,8 @@ impl Model {
 
     /// What config-changed depends on: options, trust and address; the hook fires when this text changes.
     pub fn config_fingerprint(&self, unit: &str) -> String {
-        let application = self.application(unit);
-        let options = application.map(|application| application.options()).unwrap_or_default();
-        let trust = application.is_some_and(|application| application.trust);
-        serde_json::json!({"options": options, "trust": trust, "address": self.address_of(unit)}).to_string()
+        let config = self.application(unit).map(|application| &application.announced_config);
+        serde_json::json!({"config": config, "address": self.address_of(unit)}).to_string()
     }
 }
 

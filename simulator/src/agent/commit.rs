@@ -4,7 +4,7 @@
 use crate::model::agent::{Hook, HookKind};
 use crate::model::{IMPLICIT, Life, Model, Relation, application_of};
 
-use super::context::{Context, SecretChange, apply_secret_changes, is_application_owned};
+use super::context::{Context, SecretChange, is_application_owned};
 use super::relations;
 
 /// Maximum size of a unit's state in bytes (controller setting `max-charm-state-size`).
@@ -40,9 +40,7 @@ pub fn flush(model: &mut Model, context: &Context) -> Result<(), String> {
         context.ports.iter().for_each(|change| change.apply(&mut record.ports));
     }
     flush_storage(model, context, &application);
-    let mut secrets = std::mem::take(&mut model.secrets);
-    apply_secret_changes(&mut secrets, &context.secrets, unit);
-    model.secrets = secrets;
+    model.secrets = context.secrets_view(model);
     Ok(())
 }
 
@@ -66,12 +64,13 @@ fn check_secrets(model: &Model, context: &Context) -> Result<(), String> {
             {
                 return Err("removing secrets: secret not found".to_owned());
             }
+            // The latest patches of 3.6 and 4.0 ignore a missing revision, but earlier ones fail the hook.
             SecretChange::Remove { id, revision: Some(revision) } => {
                 if model.secrets.get(id).is_some_and(|secret| !secret.revisions.contains_key(revision)) {
                     return Err(format!("secret revision {id}/{revision} not found"));
                 }
             }
-            SecretChange::Remove { .. } | SecretChange::Pin { .. } => {}
+            SecretChange::Remove { .. } | SecretChange::TrackLatest { .. } => {}
         }
     }
     Ok(())
@@ -85,7 +84,7 @@ fn writes_for_application(model: &Model, context: &Context) -> bool {
         || secrets.any(|change| match change {
             SecretChange::Put(secret) => is_application_owned(secret),
             SecretChange::Remove { id, .. } => model.secrets.get(id).is_some_and(is_application_owned),
-            SecretChange::Pin { .. } => false,
+            SecretChange::TrackLatest { .. } => false,
         })
 }
 
@@ -183,14 +182,7 @@ pub fn finish(model: &mut Model, unit: &str, hook: &Hook) {
 /// What a finished hook changes outside its agent's records.
 fn finish_outside(model: &mut Model, unit: &str, hook: &Hook, now: u64) {
     if let (HookKind::StorageDetaching, Some(id)) = (hook.kind, &hook.storage) {
-        let is_gone = model.storage.get_mut(id).is_some_and(|instance| {
-            instance.unit = None;
-            instance.location = None;
-            instance.destroy || instance.kind == crate::charm::StorageKind::Filesystem
-        });
-        if is_gone {
-            model.storage.remove(id);
-        }
+        model.release_storage(id);
     }
     let Some(told) = &hook.secret else { return };
     let Some(secret) = model.secrets.get_mut(&told.id) else { return };
@@ -213,9 +205,7 @@ fn finish_outside(model: &mut Model, unit: &str, hook: &Hook, now: u64) {
             }
         }
         HookKind::SecretRemove => {
-            if let Some(revision) = secret.revisions.get_mut(&told.revision) {
-                revision.removal_told = true;
-            }
+            secret.obsolete.entry(told.revision).or_default().insert(unit.to_owned());
         }
         _ => {}
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 
 use crate::model::agent::{Hook, HookKind, HookRelation};
-use crate::model::{Model, Offer, PortRange, Secret, SecretOwner, StatusEntry};
+use crate::model::{JujuVersion, Model, Offer, PortRange, Secret, SecretOwner, StatusEntry};
 
 use super::kill_plan::Kill;
 use super::process::kill_tree;
@@ -52,8 +52,8 @@ pub enum SecretChange {
     Put(Box<Secret>),
     /// Removes it, or one revision.
     Remove { id: String, revision: Option<u64> },
-    /// Pins this unit to a revision under a label.
-    Pin { id: String, revision: u64, label: String },
+    /// Pins this unit to the revision that this run adds.
+    TrackLatest { id: String },
 }
 
 impl SecretChange {
@@ -61,12 +61,45 @@ impl SecretChange {
     pub fn id(&self) -> &str {
         match self {
             Self::Put(secret) => &secret.id,
-            Self::Remove { id, .. } | Self::Pin { id, .. } => id,
+            Self::Remove { id, .. } | Self::TrackLatest { id } => id,
         }
     }
 
     pub fn is_removal(&self) -> bool {
         matches!(self, Self::Remove { .. })
+    }
+
+    /// Applies the request of `unit` to a set of secrets.
+    fn apply(&self, secrets: &mut BTreeMap<String, Secret>, unit: &str, version: JujuVersion) {
+        match self {
+            Self::Put(secret) => {
+                let mut secret = (**secret).clone();
+                if let Some(old) = secrets.get(&secret.id) {
+                    secret.consumers.clone_from(&old.consumers);
+                    secret.obsolete.clone_from(&old.obsolete);
+                    if secret.latest > old.latest {
+                        secret.mark_obsolete();
+                    }
+                }
+                secrets.insert(secret.id.clone(), secret);
+            }
+            Self::Remove { id, revision: None } => {
+                secrets.remove(id);
+            }
+            Self::Remove { id, revision: Some(revision) } => {
+                if let Some(secret) = secrets.get_mut(id) {
+                    secret.revisions.remove(revision);
+                    if secret.revisions.is_empty() {
+                        secrets.remove(id);
+                    }
+                }
+            }
+            Self::TrackLatest { id } => {
+                if let Some(secret) = secrets.get_mut(id) {
+                    secret.track_latest(unit, version);
+                }
+            }
+        }
     }
 }
 
@@ -213,43 +246,10 @@ impl Context {
     /// The secrets as this run sees them: the model's, with its own requests applied.
     pub fn secrets_view(&self, model: &Model) -> BTreeMap<String, Secret> {
         let mut secrets = model.secrets.clone();
-        apply_secret_changes(&mut secrets, &self.secrets, &self.unit);
-        secrets
-    }
-}
-
-/// Applies requests to a set of secrets.
-pub fn apply_secret_changes(secrets: &mut BTreeMap<String, Secret>, changes: &[SecretChange], unit: &str) {
-    for change in changes {
-        match change {
-            SecretChange::Put(secret) => {
-                let mut secret = (**secret).clone();
-                if let Some(old) = secrets.get(&secret.id) {
-                    secret.consumers.clone_from(&old.consumers);
-                }
-                secrets.insert(secret.id.clone(), secret);
-            }
-            SecretChange::Remove { id, revision: None } => {
-                secrets.remove(id);
-            }
-            SecretChange::Remove { id, revision: Some(revision) } => {
-                if let Some(secret) = secrets.get_mut(id) {
-                    secret.revisions.remove(revision);
-                    if secret.revisions.is_empty() {
-                        secrets.remove(id);
-                    }
-                }
-            }
-            SecretChange::Pin { id, revision, label } => {
-                if let Some(secret) = secrets.get_mut(id) {
-                    let told_revision = secret.latest;
-                    let consumer =
-                        crate::model::Consumer { revision: *revision, label: label.clone(), told_revision };
-                    secret.consumers.insert(unit.to_owned(), consumer);
-                    secret.prune();
-                }
-            }
+        for change in &self.secrets {
+            change.apply(&mut secrets, &self.unit, model.version);
         }
+        secrets
     }
 }
 

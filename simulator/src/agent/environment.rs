@@ -98,11 +98,11 @@ fn add_subject(model: &Model, context: &Context, variables: &mut BTreeMap<String
             set("JUJU_DEPARTING_UNIT", relation.departing_unit.as_deref().unwrap_or_default());
         }
     }
-    let location =
-        |id: &String| model.storage.get(id).and_then(|instance| Some((instance, instance.location.clone()?)));
-    if let Some((instance, location)) = hook.storage.as_ref().and_then(location) {
+    if let Some(instance) = hook.storage.as_ref().and_then(|id| model.storage.get(id))
+        && let Some(location) = instance.reported_location()
+    {
         set("JUJU_STORAGE_ID", &instance.id);
-        set("JUJU_STORAGE_LOCATION", &location);
+        set("JUJU_STORAGE_LOCATION", location);
         set("JUJU_STORAGE_KIND", &yaml::word(&instance.kind));
     }
     if let Some(secret) = &hook.secret {

@@ -160,7 +160,7 @@ impl Agent {
     pub(super) async fn provision_meanwhile(&self) {
         let wanted = self.engine.store.read(|model| {
             let unit = model.units.get(&self.unit)?;
-            model.storage_of(&self.unit).find(|one| one.is_wanted_by(unit)).map(|one| one.id.clone())
+            model.storage_to_provision(unit).map(|one| one.id.clone())
         });
         if let Some(id) = wanted {
             let _ = self.make_ready(&id).await;
@@ -199,7 +199,7 @@ impl Agent {
         Ok(path.to_owned())
     }
 
-    /// Detaches a block device after its storage-detaching hook.
+    /// Detaches a block device from the machine.
     pub(super) async fn detach(&self, id: &str) {
         if let Err(error) = self.machine.detach_block(&block_name(id)).await {
             self.log("WARNING", "storage", &format!("cannot detach {id}: {error:#}"));

@@ -19,6 +19,8 @@ pub enum Operation {
     Action(u64),
     /// Prepares storage on the machine.
     Provision(String),
+    /// Detaches storage without a hook, because the charm was never told about it.
+    Release(String),
     /// Removes the unit from the model: no hook is left to run.
     Finish,
 }
@@ -62,7 +64,9 @@ pub fn next(model: &Model, unit: &Unit, due: Due) -> Option<Operation> {
     }
     let application = model.applications.get(&unit.application)?;
     if !agent.installed {
-        return Some(Operation::Hook(Hook::plain(HookKind::Install)));
+        // Only install waits for storage that is still attaching; later hooks run without it.
+        let has_storage = model.storage_of(&unit.name).all(|one| agent.storage_attached.contains(&one.id));
+        return has_storage.then(|| Operation::Hook(Hook::plain(HookKind::Install)));
     }
     if agent.charm_seen != application.charm_modified_version {
         return Some(Operation::Upgrade);
@@ -130,17 +134,16 @@ fn secret(model: &Model, unit: &Unit) -> Option<Hook> {
             return Some(hook(HookKind::SecretRotate, &secret.id, &secret.label, secret.latest));
         }
     }
-    for secret in model.secrets.values().filter(|secret| !model.manages_secret(secret, &unit.name)) {
+    for secret in model.secrets.values() {
         if let Some(consumer) = secret.consumers.get(&unit.name)
             && consumer.told_revision != secret.latest
         {
-            return Some(hook(HookKind::SecretChanged, &secret.id, &consumer.label, secret.latest));
+            let label = if secret.is_owned_by(&unit.name) { &secret.label } else { &consumer.label };
+            return Some(hook(HookKind::SecretChanged, &secret.id, label, secret.latest));
         }
     }
     for secret in owned() {
-        let unread = secret.unread_revisions();
-        let told = |revision: &u64| secret.revisions.get(revision).is_none_or(|content| content.removal_told);
-        if let Some(revision) = unread.into_iter().find(|revision| !told(revision)) {
+        if let Some(revision) = secret.revision_to_remove(&unit.name) {
             return Some(hook(HookKind::SecretRemove, &secret.id, &secret.label, revision));
         }
     }
@@ -163,16 +166,17 @@ fn storage(model: &Model, unit: &Unit) -> Option<Operation> {
     let hook = |kind, id: &str| Operation::Hook(Hook { storage: Some(id.to_owned()), ..Hook::plain(kind) });
     for instance in model.storage_of(&unit.name) {
         let is_attached = unit.agent.storage_attached.contains(&instance.id);
+        let is_ready = instance.reported_location().is_some();
         match (instance.life, is_attached) {
-            _ if instance.is_wanted_by(unit) => return Some(Operation::Provision(instance.id.clone())),
-            (Life::Alive, false) if unit.life == Life::Alive => {
+            (Life::Alive, false) if is_ready && unit.life == Life::Alive => {
                 return Some(hook(HookKind::StorageAttached, &instance.id));
             }
             (Life::Dying, true) => return Some(hook(HookKind::StorageDetaching, &instance.id)),
+            (Life::Dying, false) => return Some(Operation::Release(instance.id.clone())),
             _ => {}
         }
     }
-    None
+    model.storage_to_provision(unit).map(|instance| Operation::Provision(instance.id.clone()))
 }
 
 fn dying(model: &Model, unit: &Unit) -> Operation {

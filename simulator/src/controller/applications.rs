@@ -36,7 +36,7 @@ pub fn deploy(engine: &Engine, deploy: Deploy) -> Result<Value, String> {
     };
     engine.check_machines(machines)?;
     resources::check(&charm.declared, &deploy.resources)?;
-    let application = Application {
+    let mut application = Application {
         name: name.clone(),
         charm: keep(engine, &charm, &name, 0)?,
         config,
@@ -47,6 +47,7 @@ pub fn deploy(engine: &Engine, deploy: Deploy) -> Result<Value, String> {
         machines,
         ..Application::default()
     };
+    application.announce_config();
     let count = if metadata.subordinate { 0 } else { deploy.units };
     let made = engine.store.try_update(|model| {
         model.applications.insert(name.clone(), application);
@@ -128,6 +129,7 @@ pub fn refresh(engine: &Engine, refresh: &Refresh) -> Result<Value, String> {
                 .retain(|option, value| declared.options.get(option).is_some_and(|spec| spec.takes(value)));
             application.config.extend(config);
             application.trust |= refresh.trust;
+            application.announce_config();
             application.resources.extend(uploads);
             application.storage.retain(|store, _| declared.metadata.storage.contains_key(store));
             for (store, directive) in storage {

@@ -83,6 +83,9 @@ pub fn set(
             application.config.remove(option);
         }
         application.config.extend(values);
+        if !set.is_empty() || model.version.announces_config_reset() {
+            application.announce_config();
+        }
         Ok(Value::Null)
     })
 }

@@ -9,8 +9,9 @@ use tokio::sync::oneshot;
 use crate::agent::kill_plan::{Each, KillPlan};
 use crate::agent::{AgentRequest, Engine};
 use crate::api::Lab;
+use crate::charm::{StorageKind, names};
 use crate::machine::Sending;
-use crate::model::{Lease, MachineState, Relation};
+use crate::model::{Lease, MachineState, Relation, StorageInstance};
 
 use super::replies::{no_application, no_unit};
 use super::units::{agent, agent_ended, machine, real_name};
@@ -53,6 +54,17 @@ pub async fn carry_out(engine: &Arc<Engine>, fault: Lab) -> Result<Value, String
             done(machine(engine, &unit).await?.limit_disk(Some(free_kib)).await)
         }
         Lab::FreeDisk { unit } => done(machine(engine, &unit).await?.limit_disk(None).await),
+        Lab::StallStorage { unit } => {
+            names::split_unit(&unit).map_err(|error| format!("{error:#}"))?;
+            engine.store.update(|model| model.stalled_storage.insert(unit));
+            Ok(Value::Null)
+        }
+        Lab::ResumeStorage { unit } => {
+            engine.store.update(|model| model.stalled_storage.remove(&unit));
+            Ok(Value::Null)
+        }
+        Lab::HideDevice { storage } => change_device(engine, &storage, |it| it.is_missing = true),
+        Lab::RevealDevice { storage } => change_device(engine, &storage, |it| it.is_missing = false),
         Lab::HideRelation { relation } => change_relation(engine, &relation, |it| it.is_hidden = true),
         Lab::RevealRelation { relation } => change_relation(engine, &relation, |it| it.is_hidden = false),
         Lab::CrossModel { relation } => change_relation(engine, &relation, |it| it.is_cross_model = true),
@@ -166,6 +178,21 @@ fn lead(engine: &Engine, unit: &str) -> Result<Value, String> {
             model.units.get(&unit).map(|unit| unit.application.clone()).ok_or_else(|| no_unit(&unit))?;
         let application = model.applications.get_mut(&name).ok_or_else(|| no_application(&name))?;
         application.lease = Some(Lease { holder: unit, expires_ms: None });
+        Ok(Value::Null)
+    })
+}
+
+fn change_device(engine: &Engine, id: &str, change: fn(&mut StorageInstance)) -> Result<Value, String> {
+    engine.store.try_update(|model| {
+        let version = model.version;
+        if !version.notices_missing_devices() {
+            return Err(format!("Juju {version} still reports the location of a device that has vanished"));
+        }
+        let instance = model.storage.get_mut(id).ok_or_else(|| format!("storage {id:?} not found"))?;
+        if instance.kind != StorageKind::Block || instance.location.is_none() {
+            return Err(format!("storage {id:?} is not an attached block device"));
+        }
+        change(instance);
         Ok(Value::Null)
     })
 }

@@ -158,7 +158,7 @@ fn storage(model: &Model) -> BTreeMap<String, StorageInstance> {
     let instance = |(id, record): (&String, &crate::model::StorageInstance)| {
         let word = match (&record.unit, &record.location) {
             (None, _) => "detached",
-            (Some(_), None) => "pending",
+            (Some(_), None) => "attaching",
             (Some(_), Some(_)) => "attached",
         };
         let alive = if record.life == Life::Alive { "alive" } else { "dying" };

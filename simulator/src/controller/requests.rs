@@ -25,7 +25,10 @@ pub async fn carry_out(
             applications::remove(engine, &application, force, destroy_storage).await
         }
         Request::Expose { application, exposed } => change(engine, &application, |it| it.exposed = exposed),
-        Request::Trust { application, trusted } => change(engine, &application, |it| it.trust = trusted),
+        Request::Trust { application, trusted } => change(engine, &application, |it| {
+            it.trust = trusted;
+            it.announce_config();
+        }),
         Request::Integrate { left, right } => {
             engine.store.try_update(|model| model.integrate(&left, &right)).map(|id| json!({ "id": id }))
         }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::api::Task;
 use crate::charm::Declared;
@@ -83,6 +83,9 @@ pub struct Application {
     /// Options that were explicitly set.
     pub config: BTreeMap<String, Value>,
     pub trust: bool,
+    /// The explicit options and the trust as last announced; agents run config-changed when it differs.
+    #[serde(default)]
+    pub announced_config: String,
     pub exposed: bool,
     /// Status set by the leader; if absent, the worst status of the units.
     pub status: Option<StatusEntry>,
@@ -99,6 +102,11 @@ pub struct Application {
 }
 
 impl Application {
+    /// Makes the units run config-changed, unless the configuration is the same as at the last announcement.
+    pub fn announce_config(&mut self) {
+        self.announced_config = json!({"options": self.config, "trust": self.trust}).to_string();
+    }
+
     /// The option values that a charm reads: the defaults, overridden by what was set; null if there is
     /// neither.
     pub fn options(&self) -> Map<String, Value> {

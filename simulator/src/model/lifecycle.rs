@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::charm::StorageKind;
 use crate::machine::{MachineKind, MachineSpec};
 
 use super::agent::AgentState;
@@ -118,12 +117,9 @@ impl Model {
             }
             self.drop_relation_if_over(id);
         }
-        let goes =
-            |instance: &super::StorageInstance| instance.destroy || instance.kind == StorageKind::Filesystem;
-        self.storage.retain(|_, instance| instance.unit.as_deref() != Some(name) || !goes(instance));
-        for instance in self.storage.values_mut().filter(|instance| instance.unit.as_deref() == Some(name)) {
-            instance.unit = None;
-            instance.location = None;
+        let attached: Vec<String> = self.storage_of(name).map(|instance| instance.id.clone()).collect();
+        for id in attached {
+            self.release_storage(&id);
         }
         self.secrets.retain(|_, secret| secret.owner != super::SecretOwner::Unit(name.to_owned()));
         for secret in self.secrets.values_mut() {

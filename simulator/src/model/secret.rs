@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Model, application_of};
+use super::{JujuVersion, Model, application_of};
 
 /// Who a secret belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,8 +62,6 @@ pub struct SecretRevision {
     pub content: BTreeMap<String, String>,
     /// When secret-expired is due, in ms on the model's clock.
     pub expires_ms: Option<u64>,
-    /// Whether the owner was notified (secret-remove) that nobody reads it any more.
-    pub removal_told: bool,
     /// In ms on the model's clock.
     #[serde(default)]
     pub created_ms: u64,
@@ -100,6 +98,9 @@ pub struct Secret {
     /// Applications and units that may read it, with the relation that each grant depends on, if any.
     pub grants: BTreeMap<String, Option<u64>>,
     pub consumers: BTreeMap<String, Consumer>,
+    /// The revisions that Juju has found without a reader, each with the units that have run secret-remove for it.
+    #[serde(default)]
+    pub obsolete: BTreeMap<u64, BTreeSet<String>>,
     /// Whether revisions are removed once nobody reads them; only user secrets have this.
     #[serde(default)]
     pub auto_prunes: bool,
@@ -123,6 +124,7 @@ impl Secret {
             latest: 0,
             grants: BTreeMap::new(),
             consumers: BTreeMap::new(),
+            obsolete: BTreeMap::new(),
             auto_prunes: false,
             created_ms: now_ms,
             updated_ms: now_ms,
@@ -136,7 +138,7 @@ impl Secret {
         let is_same = self.revisions.get(&self.latest).is_some_and(|latest| latest.content == content);
         if !content.is_empty() && !is_same {
             self.latest += 1;
-            let revision = SecretRevision { content, expires_ms, removal_told: false, created_ms: now_ms };
+            let revision = SecretRevision { content, expires_ms, created_ms: now_ms };
             self.revisions.insert(self.latest, revision);
         } else if let Some(latest) = self.revisions.get_mut(&self.latest).filter(|_| expires_ms.is_some()) {
             latest.expires_ms = expires_ms;
@@ -167,6 +169,35 @@ impl Secret {
             }
         }
         self.update(content, expires_ms, now_ms);
+    }
+
+    /// Pins a unit to the latest revision.
+    pub fn track_latest(&mut self, unit: &str, version: JujuVersion) {
+        let first = Consumer { revision: self.latest, label: String::new(), told_revision: 1 };
+        let consumer = self.consumers.entry(unit.to_owned()).or_insert(first);
+        let has_advanced = consumer.revision != self.latest;
+        consumer.revision = self.latest;
+        if !version.announces_tracked_revision() {
+            consumer.told_revision = self.latest;
+        }
+        if has_advanced || version.finds_obsolete_revisions_on_every_refresh() {
+            self.mark_obsolete();
+        }
+        self.prune();
+    }
+
+    /// Marks the revisions that nobody reads. Juju looks for them after an update or a refresh, but not when a
+    /// reader is removed.
+    pub fn mark_obsolete(&mut self) {
+        for revision in self.unread_revisions() {
+            self.obsolete.entry(revision).or_default();
+        }
+    }
+
+    /// The oldest obsolete revision for which this unit has not run secret-remove.
+    pub fn revision_to_remove(&self, unit: &str) -> Option<u64> {
+        let is_due = |revision: &u64| self.obsolete.get(revision).is_some_and(|told| !told.contains(unit));
+        self.revisions.keys().copied().find(is_due)
     }
 
     /// Removes the revisions that nobody reads, if the operator has asked for that.
@@ -204,7 +235,7 @@ impl Secret {
     }
 
     /// The revisions that no reader is pinned to, except the latest.
-    pub fn unread_revisions(&self) -> Vec<u64> {
+    fn unread_revisions(&self) -> Vec<u64> {
         let read: BTreeSet<u64> = self.consumers.values().map(|consumer| consumer.revision).collect();
         self.revisions
             .keys()
@@ -240,16 +271,28 @@ impl Model {
     }
 }
 
-/// A new secret id in Juju's format: 20 characters in base 32.
+const ID_ALPHABET: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
+
+/// An id is 12 bytes in base 32. Its last character holds a single bit, so it is one of these.
+const ID_ENDINGS: &[u8; 2] = b"0g";
+
+const ID_LENGTH: usize = 20;
+
+/// Whether Juju accepts this text as a secret's id.
+pub fn is_secret_id(text: &str) -> bool {
+    let Some((last, rest)) = text.as_bytes().split_last() else { return false };
+    text.len() == ID_LENGTH && ID_ENDINGS.contains(last) && rest.iter().all(|byte| ID_ALPHABET.contains(byte))
+}
+
 fn new_id() -> String {
-    const ALPHABET: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
     let mut bits = uuid::Uuid::new_v4().as_u128();
-    let mut id = String::with_capacity(20);
-    for _ in 0..20 {
+    let mut id = String::with_capacity(ID_LENGTH);
+    for _ in 1..ID_LENGTH {
         let digit = usize::try_from(bits & 31).unwrap_or_default();
-        id.push(char::from(ALPHABET[digit]));
+        id.push(char::from(ID_ALPHABET[digit]));
         bits >>= 5;
     }
+    id.push(char::from(ID_ENDINGS[usize::from(bits & 1 == 1)]));
     id
 }
 
@@ -259,6 +302,33 @@ mod tests {
 
     fn content(value: &str) -> BTreeMap<String, String> {
         [("key".to_owned(), value.to_owned())].into()
+    }
+
+    #[test]
+    fn only_the_encoding_of_twelve_bytes_is_an_id() {
+        for id in ["9m4e2mr0ui3e8a215n4g", "9m4e2mr0ui3e8a215n40", &new_id()] {
+            assert!(is_secret_id(id), "{id}");
+        }
+        for text in ["", "9m4e2mr0ui3e8a215n4b", "wm4e2mr0ui3e8a215n4g", "9m4e2mr0ui3e8a215ng"] {
+            assert!(!is_secret_id(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_removal_of_its_last_reader_does_not_make_a_revision_obsolete() {
+        for (version, after_refresh) in [(JujuVersion::V3_6, None), (JujuVersion::V4_0, Some(1))] {
+            let mut secret = Secret::new(SecretOwner::Application("web".to_owned()), 0);
+            secret.update(content("first"), None, 0);
+            secret.track_latest("web/1", version);
+            secret.update(content("second"), None, 0);
+            secret.mark_obsolete();
+            secret.track_latest("web/0", version);
+            secret.consumers.remove("web/1");
+            assert_eq!(secret.revision_to_remove("web/0"), None, "{version}");
+
+            secret.track_latest("web/0", version);
+            assert_eq!(secret.revision_to_remove("web/0"), after_refresh, "{version}");
+        }
     }
 
     #[test]

@@ -68,17 +68,41 @@ pub struct StorageInstance {
     pub location: Option<String>,
     /// Where to mount a filesystem.
     pub wanted_location: String,
+    /// The machine no longer reports the device (`lab hide-device`).
+    #[serde(default)]
+    pub is_missing: bool,
 }
 
 impl StorageInstance {
-    /// Whether the machine of this unit has to provision it.
-    pub fn is_wanted_by(&self, unit: &Unit) -> bool {
-        let is_told = unit.agent.storage_attached.contains(&self.id);
-        (self.life, unit.life) == (Life::Alive, Life::Alive) && !is_told && self.location.is_none()
+    /// The location that Juju tells the charm. Without one, the storage is "not provisioned".
+    pub fn reported_location(&self) -> Option<&str> {
+        if self.is_missing {
+            return None;
+        }
+        self.location.as_deref()
     }
 }
 
 impl Model {
+    /// The next instance that the machine of this unit has to provision.
+    pub fn storage_to_provision<'a>(&'a self, unit: &'a Unit) -> Option<&'a StorageInstance> {
+        if unit.life == Life::Dying || self.stalled_storage.contains(&unit.name) {
+            return None;
+        }
+        self.storage_of(&unit.name).find(|one| one.life == Life::Alive && one.location.is_none())
+    }
+
+    /// Takes an instance away from its unit. Only block storage can outlive that.
+    pub fn release_storage(&mut self, id: &str) {
+        let Some(instance) = self.storage.get_mut(id) else { return };
+        instance.unit = None;
+        instance.location = None;
+        instance.is_missing = false;
+        if instance.destroy || instance.kind == StorageKind::Filesystem {
+            self.storage.remove(id);
+        }
+    }
+
     /// Creates a storage instance for a unit, to be provisioned on its machine.
     pub fn create_storage(
         &mut self,
@@ -105,6 +129,7 @@ impl Model {
             destroy: false,
             location: None,
             wanted_location,
+            is_missing: false,
         };
         self.storage.insert(id.clone(), instance);
         id

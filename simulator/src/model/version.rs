@@ -100,6 +100,31 @@ impl JujuVersion {
         self == Self::V4_0
     }
 
+    /// A reader runs secret-changed for every revision after the first, even if it already tracks that revision.
+    pub fn announces_tracked_revision(self) -> bool {
+        self < Self::V4_0
+    }
+
+    /// The controller looks for revisions without a reader even after a refresh that finds no newer revision.
+    pub fn finds_obsolete_revisions_on_every_refresh(self) -> bool {
+        self == Self::V4_0
+    }
+
+    /// The controller pins a reader to a revision before it checks whether the secret was granted.
+    pub fn tracks_refused_secret_reads(self) -> bool {
+        self == Self::V4_0
+    }
+
+    /// `config --reset` runs config-changed (Juju 4.0 does not: a known bug).
+    pub fn announces_config_reset(self) -> bool {
+        self < Self::V4_0
+    }
+
+    /// The controller forgets the location of a block device that has vanished from its machine.
+    pub fn notices_missing_devices(self) -> bool {
+        self < Self::V4_0
+    }
+
     /// Action parameters missing from the schema are rejected unless the schema allows them.
     pub fn refuses_extra_parameters(self) -> bool {
         self == Self::V4_0

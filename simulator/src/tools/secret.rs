@@ -102,10 +102,10 @@ pub(super) fn set(call: &mut Call<'_>) -> Result<Answer, ToolError> {
 pub(super) fn remove(call: &mut Call<'_>) -> Result<Answer, ToolError> {
     let id = given_id(call)?;
     call.parsed.at_most(1)?;
-    let revision = match call.parsed.value("revision") {
-        Some(text) => Some(text.parse().map_err(|_| call.parsed.invalid("revision", "parse error"))?),
-        None => None,
-    };
+    let number = call.parsed.value("revision").unwrap_or("0");
+    let number: u64 = number.parse().map_err(|_| call.parsed.invalid("revision", "parse error"))?;
+    // Revision 0 stands for the whole secret.
+    let revision = (number != 0).then_some(number);
     managed(call, &id)?;
     // In Juju, a removal discards this run's other changes to the secret, even if it removes only one revision.
     call.context.secrets.retain(|change| change.is_removal() || change.id() != id);

@@ -8,7 +8,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::duration::parse_duration_ms;
-use crate::model::RotationName;
+use crate::model::{RotationName, is_secret_id};
 use crate::yaml;
 
 use super::protocol::Input;
@@ -20,7 +20,7 @@ const CONTENT_BYTES_MAX: usize = 1_000_000;
 pub(crate) fn parse_id(text: &str) -> Result<String, ToolError> {
     let rest = text.strip_prefix("secret:").unwrap_or(text);
     let id = rest.rsplit('/').next().unwrap_or(rest);
-    if id.len() == 20 && id.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit()) {
+    if is_secret_id(id) {
         return Ok(id.to_owned());
     }
     Err(ToolError::usage(format!("secret URI {text:?} not valid")))

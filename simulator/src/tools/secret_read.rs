@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::agent::context::{SecretChange, apply_secret_changes, is_application_owned};
-use crate::model::{Secret, SecretRevision};
+use crate::agent::context::{SecretChange, is_application_owned};
+use crate::model::{JujuVersion, Model, Secret, SecretRevision};
 use crate::status::format_rfc3339;
 use crate::yaml;
 
@@ -12,74 +12,125 @@ use super::secret::not_found;
 use super::secret_arguments::parse_id;
 use super::{Answer, Call, ToolError};
 
+/// Which revision secret-get returns. A unit's first read pins the latest revision in every mode.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// The revision that the unit is pinned to.
+    Tracked,
+    /// The latest revision.
+    Peek,
+    /// The latest revision, to which the unit is pinned from now on.
+    Refresh,
+}
+
 /// The secret that an id or label refers to for this unit. A label is the owner's or the reader's own.
-fn find(call: &Call<'_>, id: Option<&str>, label: Option<&str>) -> Result<Secret, ToolError> {
+fn find(call: &Call<'_>, id: Option<&str>, label: &str) -> Option<Secret> {
     let unit = &call.context.unit;
-    call.store.read(|model| {
-        let secrets = call.context.secrets_view(model);
-        if let Some(id) = id {
-            return secrets.get(id).cloned().ok_or_else(|| not_found(id));
-        }
-        let label = label.unwrap_or_default();
-        let has_label = |secret: &&Secret| {
-            (secret.is_owned_by(unit) && secret.label == label)
-                || secret.consumers.get(unit).is_some_and(|consumer| consumer.label == label)
-        };
-        let found = secrets.values().find(has_label).cloned();
-        found.ok_or_else(|| not_found(label))
+    let mut secrets = call.store.read(|model| call.context.secrets_view(model));
+    if let Some(id) = id {
+        return secrets.remove(id);
+    }
+    secrets.into_values().find(|secret| {
+        (secret.is_owned_by(unit) && secret.label == label)
+            || secret.consumers.get(unit).is_some_and(|consumer| consumer.label == label)
     })
 }
 
 pub(super) fn get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
-    let label = call.parsed.value("label").map(str::to_owned);
-    let mut words = call.parsed.positionals.iter();
-    // With a label, the first argument may already be the key.
-    let first = words.as_slice().first();
-    let id = match first {
-        Some(word) if label.is_none() || word.starts_with("secret:") || parse_id(word).is_ok() => {
-            words.next();
-            Some(parse_id(word)?)
-        }
-        _ => None,
-    };
-    let key = words.next().cloned();
-    if id.is_none() && label.is_none() {
+    let uri = call.parsed.positional(0);
+    let id = uri.map(parse_id).transpose()?;
+    let label = call.parsed.value("label").unwrap_or_default().to_owned();
+    if id.is_none() && label.is_empty() {
         return Err(ToolError::usage("require either a secret URI or label"));
     }
-    let (peek, refresh) = (call.parsed.is_on("peek"), call.parsed.is_on("refresh"));
-    if peek && refresh {
-        return Err(ToolError::usage("specify one of --peek or --refresh but not both"));
-    }
-    let secret = find(call, id.as_deref(), label.as_deref())?;
-    let unit = call.context.unit.clone();
-    if !secret.may_be_read_by(&unit) {
-        return Err(ToolError::failed("permission denied"));
-    }
-    let consumer = secret.consumers.get(&unit);
-    let pinned = consumer.map(|consumer| consumer.revision);
-    let revision = match pinned {
-        Some(revision) if !peek && !refresh => revision,
-        _ => secret.latest,
+    let mode = match (call.parsed.is_on("peek"), call.parsed.is_on("refresh")) {
+        (false, false) => Mode::Tracked,
+        (true, false) => Mode::Peek,
+        (false, true) => Mode::Refresh,
+        (true, true) => return Err(ToolError::usage("specify one of --peek or --refresh but not both")),
     };
-    let known_label = consumer.map(|consumer| consumer.label.clone()).unwrap_or_default();
-    let own_label = id.as_ref().and(label).unwrap_or(known_label.clone());
-    if !peek && (pinned != Some(revision) || own_label != known_label) {
-        track(call, &secret.id, revision, own_label);
-    }
-    let missing = || not_found(&format!("{}/{revision}", secret.id));
-    print(secret.revisions.get(&revision).ok_or_else(missing)?, key.as_deref())
+    call.parsed.at_most(2)?;
+    let Some(secret) = find(call, id.as_deref(), &label) else {
+        return Err(unknown_secret(call.version(), uri, &label));
+    };
+    let revision = match read_pending(call, &secret, mode) {
+        Some(revision) => revision,
+        None => {
+            call.store.update(|model| read_stored(model, &secret.id, &call.context.unit, mode, &label))?
+        }
+    };
+    print(&revision, call.parsed.positional(1))
 }
 
-/// Juju tracks a revision from the moment of the read, even if the hook then fails. Only an owner's read of its own
-/// pending change waits for the end of the hook.
-fn track(call: &mut Call<'_>, id: &str, revision: u64, label: String) {
-    let pin = SecretChange::Pin { id: id.to_owned(), revision, label };
-    let mut pending = call.context.secrets.iter();
-    if pending.any(|change| matches!(change, SecretChange::Put(secret) if secret.id == id)) {
-        call.context.secrets.push(pin);
-        return;
+/// The revision that this run has added, if the call asks for it. The agent answers such a call without the
+/// controller, so only a refresh pins the unit, and only once the run has succeeded.
+fn read_pending(call: &mut Call<'_>, secret: &Secret, mode: Mode) -> Option<SecretRevision> {
+    let stored_latest = call.store.read(|model| model.secrets.get(&secret.id).map(|stored| stored.latest));
+    if let Some(stored_latest) = stored_latest {
+        if mode == Mode::Tracked || stored_latest == secret.latest {
+            return None;
+        }
+        if mode == Mode::Refresh {
+            call.context.secrets.push(SecretChange::TrackLatest { id: secret.id.clone() });
+        }
     }
-    call.store.update(|model| apply_secret_changes(&mut model.secrets, &[pin], &call.context.unit));
+    secret.revisions.get(&secret.latest).cloned()
+}
+
+/// The controller's part of a read. It pins the unit at once, so a failure of the run does not undo that.
+fn read_stored(
+    model: &mut Model,
+    id: &str,
+    unit: &str,
+    mode: Mode,
+    label: &str,
+) -> Result<SecretRevision, ToolError> {
+    let version = model.version;
+    let secret = model.secrets.get_mut(id).ok_or_else(|| unknown_secret(version, Some(id), label))?;
+    let may_read = secret.may_be_read_by(unit);
+    if !may_read && !version.tracks_refused_secret_reads() {
+        return Err(not_granted(version, unit));
+    }
+    if mode == Mode::Refresh || !secret.consumers.contains_key(unit) {
+        secret.track_latest(unit, version);
+    }
+    let has_own_label = !label.is_empty() && !secret.is_owned_by(unit);
+    if has_own_label && let Some(consumer) = secret.consumers.get_mut(unit) {
+        label.clone_into(&mut consumer.label);
+    }
+    if !may_read {
+        return Err(not_granted(version, unit));
+    }
+    let number = match secret.consumers.get(unit) {
+        Some(consumer) if mode == Mode::Tracked => consumer.revision,
+        _ => secret.latest,
+    };
+    secret.revisions.get(&number).cloned().ok_or_else(|| unknown_revision(version, id, number))
+}
+
+fn unknown_secret(version: JujuVersion, uri: Option<&str>, label: &str) -> ToolError {
+    match (version, uri) {
+        (JujuVersion::V4_0, Some(_)) => ToolError::failed("getting latest secret revision: secret not found"),
+        (JujuVersion::V4_0, None) => {
+            ToolError::failed(format!("secret URI for consumer label {label:?} not found"))
+        }
+        (_, Some(uri)) => not_found(&format!("secret:{}", uri.trim_start_matches("secret:"))),
+        (_, None) => ToolError::failed(format!("consumer label {label:?} not found")),
+    }
+}
+
+fn unknown_revision(version: JujuVersion, id: &str, number: u64) -> ToolError {
+    ToolError::failed(match version {
+        JujuVersion::V4_0 => format!("secret value ref for \"secret:{id}\" revision {number} not found"),
+        _ => format!("secret revision \"{id}/{number}\" not found"),
+    })
+}
+
+fn not_granted(version: JujuVersion, unit: &str) -> ToolError {
+    match version {
+        JujuVersion::V4_0 => ToolError::failed(format!("{unit:?} is not allowed to read this secret")),
+        _ => ToolError::failed("permission denied"),
+    }
 }
 
 fn print(revision: &SecretRevision, key: Option<&str>) -> Result<Answer, ToolError> {
@@ -100,7 +151,8 @@ pub(super) fn info_get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
         (None, Some(_)) => None,
         (None, None) => return Err(ToolError::usage("require either a secret URI or label")),
     };
-    let secret = find(call, id.as_deref(), label.as_deref())?;
+    let label = label.unwrap_or_default();
+    let secret = find(call, id.as_deref(), &label).ok_or_else(|| not_found(id.as_ref().unwrap_or(&label)))?;
     if !call.store.read(|model| model.manages_secret(&secret, &call.context.unit)) {
         return Err(not_found(&secret.id));
     }

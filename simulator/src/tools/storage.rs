@@ -2,31 +2,64 @@
 
 use serde_json::json;
 
+use crate::charm::StorageKind;
+use crate::model::{JujuVersion, Model, StorageInstance};
+
 use super::format::Printed;
 use super::{Answer, Call, ToolError};
 
-pub(super) fn get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
-    let current = call.context.hook.as_ref().and_then(|hook| hook.storage.clone());
-    let given = call.parsed.value("s").map(str::to_owned);
-    let Some(id) = given.clone().or(current) else {
-        return Err(ToolError::usage("no storage instance specified"));
+/// Storage that a unit can use.
+struct Attachment {
+    kind: StorageKind,
+    location: String,
+}
+
+fn attachment(model: &Model, unit: &str, id: &str) -> Result<Attachment, String> {
+    let instance = model.storage_of(unit).find(|instance| instance.id == id);
+    let instance = instance.ok_or_else(|| format!("storage {id:?} not found"))?;
+    let location = instance.reported_location().ok_or_else(|| not_provisioned(model, unit, instance))?;
+    Ok(Attachment { kind: instance.kind, location: location.to_owned() })
+}
+
+/// The controller's message about storage that is still attaching, or whose device has vanished.
+fn not_provisioned(model: &Model, unit: &str, instance: &StorageInstance) -> String {
+    let id = &instance.id;
+    if model.version == JujuVersion::V4_0 {
+        let attachment = format!("storage attachment \"storage-{}\" for unit {unit:?}", id.replace('/', "-"));
+        return match instance.kind {
+            StorageKind::Block => format!("{attachment} not provisioned"),
+            StorageKind::Filesystem => format!("mount point for {attachment} missing"),
+        };
+    }
+    if instance.is_missing {
+        return format!("storage {id} not provisioned");
+    }
+    let kind = if instance.kind == StorageKind::Block { "volume" } else { "filesystem" };
+    let machine = model.units.get(unit).map_or("", |unit| &unit.machine);
+    let number = id.rsplit('/').next().unwrap_or_default();
+    let attachment = format!("{kind} attachment \"{machine}/{number}\" on \"machine {machine}\"");
+    format!("getting {kind} attachment info: {attachment} not provisioned")
+}
+
+/// The storage of a call: `-s`, or the hook's own. Juju looks it up while it parses the command line, so every
+/// error is a usage error.
+fn chosen(call: &Call<'_>) -> Result<Attachment, ToolError> {
+    let look_up = |id: &str| call.store.read(|model| attachment(model, &call.context.unit, id));
+    let Some(id) = call.parsed.value("s") else {
+        let current = call.context.hook.as_ref().and_then(|hook| hook.storage.as_deref());
+        let found = current.and_then(|id| look_up(id).ok());
+        return found.ok_or_else(|| ToolError::usage("no storage instance specified"));
     };
     let is_well_formed =
         id.split_once('/').is_some_and(|(name, number)| !name.is_empty() && number.parse::<u64>().is_ok());
-    if given.is_some() && !is_well_formed {
+    if !is_well_formed {
         return Err(call.parsed.invalid("s", &format!("invalid storage ID {id:?}")));
     }
-    let found = call.store.read(|model| {
-        let instance = model.storage.get(&id)?;
-        let is_own = instance.unit.as_deref() == Some(call.context.unit.as_str());
-        is_own.then_some((instance.kind, instance.location.clone()?))
-    });
-    let Some((kind, location)) = found else {
-        return Err(match given {
-            Some(_) => call.parsed.invalid("s", &format!("storage {id:?} not found")),
-            None => ToolError::failed(format!("storage {id:?} not found")),
-        });
-    };
+    look_up(id).map_err(|error| call.parsed.invalid("s", &error))
+}
+
+pub(super) fn get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
+    let Attachment { kind, location } = chosen(call)?;
     call.parsed.at_most(1)?;
     Ok(Answer::Value(Printed::Value(match call.parsed.positional(0) {
         None => json!({"kind": kind, "location": location}),
@@ -40,10 +73,7 @@ pub(super) fn list(call: &mut Call<'_>) -> Result<Answer, ToolError> {
     call.parsed.at_most(1)?;
     let (store, unit) = (call.store, call.context.unit.clone());
     let ids = call.context.caches.storage.get_or_insert_with(|| {
-        store.read(|model| {
-            let ready = model.storage_of(&unit).filter(|instance| instance.location.is_some());
-            ready.map(|instance| instance.id.clone()).collect()
-        })
+        store.read(|model| model.storage_of(&unit).map(|instance| instance.id.clone()).collect())
     });
     let wanted = call.parsed.positional(0);
     let is_wanted = |id: &&String| wanted.is_none_or(|name| id.split('/').next() == Some(name));

@@ -7,5 +7,6 @@
 mod destroying;
 mod faults;
 mod order;
+mod storage;
 mod support;
 mod tools;
