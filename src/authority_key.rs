@@ -2,12 +2,16 @@
 //!
 //! The key is in a secret owned by the application, which is read only to sign something. Juju 2.9 has no secrets:
 //! there the key is in the application's peer databag. Until Juju has stored the key, it is in the leader's draft.
+//!
+//! A new CA is a new revision of that secret. Juju runs `secret-remove` for the revision with the retired key only when
+//! no unit tracks it, and every unit that has read the secret tracks a revision.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, bail};
-use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::juju::{Context, Tools};
 use etcd_charm_ports::tls;
+use etcd_charm_rules::event::Event;
 use etcd_charm_rules::relations::authority::KEY;
 use etcd_charm_rules::relations::certificates::Pair;
 use etcd_charm_rules::world::World;
@@ -58,6 +62,18 @@ pub(crate) async fn keep(ca: &Pair, world: &World, tools: &Tools) -> Result<Opti
     ]);
     tools.secret_put(LABEL, &content).await.context("cannot write the internal CA's secret")?;
     Ok(None)
+}
+
+/// Makes this unit track the secret's latest revision, so that the retired keys can be removed. Juju announces a new
+/// revision with `secret-changed`, and `upgrade-charm` covers the rotations under earlier releases.
+pub(crate) async fn release_retired(context: &Context, event: &Event, tools: &Tools) {
+    let may_have_changed = *event == Event::Upgraded || event.is_secret_changed();
+    if !may_have_changed || !context.juju.tracks_own_secrets() {
+        return;
+    }
+    if let Err(error) = tools.secret_refresh(LABEL).await {
+        tracing::warn!(%error, "Juju may keep the keys of retired CAs until the next rotation or refresh");
+    }
 }
 
 /// Removes the secret with the CA's key. This is for when nobody trusts the internal CA any more.

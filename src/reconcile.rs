@@ -55,6 +55,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
         act::recheck_refused_store().await;
     }
     let tools = &hook.tools;
+    crate::authority_key::release_retired(context, &event, tools).await;
     let (world, reason) = loop {
         let (observation, reason) = settle(context, &event, tools).await?;
         let (world, reason) = explained(observation, reason).await;

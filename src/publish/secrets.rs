@@ -120,8 +120,7 @@ pub async fn remove_unused_revision(context: &Context, tools: &Tools) {
 async fn remove(id: &str, revision: Option<u64>, tools: &Tools) {
     let removed = async {
         let Some(latest) = tools.secret_revision(id).await? else { return Ok(()) };
-        // Some releases of Juju 3 remove every revision whose number begins with these digits.
-        let is_safe = revision.is_none_or(|old| !latest.to_string().starts_with(&old.to_string()));
+        let is_safe = revision.is_none_or(|old| spares_latest(old, latest));
         let attempt = format!("remove {id} {}", revision.unwrap_or_default());
         if is_safe && !take_note(&attempt)? {
             note(attempt)?;
@@ -134,9 +133,24 @@ async fn remove(id: &str, revision: Option<u64>, tools: &Tools) {
     }
 }
 
+/// Whether a request to remove this revision leaves the latest one. Revision 0 means all of them, and some releases of
+/// Juju 3 remove every revision whose number begins with the given digits.
+fn spares_latest(revision: u64, latest: u64) -> bool {
+    revision != 0 && !latest.to_string().starts_with(&revision.to_string())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_removal_of_a_revision_can_reach_the_latest() {
+        for (revision, latest, is_safe) in
+            [(1, 2, true), (2, 12, true), (2, 2, false), (1, 12, false), (0, 2, false)]
+        {
+            assert_eq!(spares_latest(revision, latest), is_safe, "revision {revision} of {latest}");
+        }
+    }
 
     #[test]
     fn a_secret_that_is_found_again_has_the_same_id_as_when_it_was_new() {

@@ -31,6 +31,9 @@ fn saved_keys_are_useless_after_rotate_ca(kind: Kind) {
     assert!(consumer_trusts_saved_server_ca(&model, leader));
 
     rotate(&model, &alice, "member CA, client CA, internal server CA");
+    if kind.juju != "2.9" {
+        assert_eq!(ca_secret_revisions(&model), [2], "Juju keeps no retired key");
+    }
     assert_eq!(admitted(&model, leader), BTreeSet::new());
     assert!(!consumer_trusts_saved_server_ca(&model, leader));
     assert!(!alice.trusts(&model.shell(leader, &format!("cat {SAVED}/servers.crt"))));
@@ -59,6 +62,16 @@ fn saved_keys_from_easyrsa_stay_useless_after_rotate_ca_on_etcd_3_4() {
     assert!(key_digests(&model, "server.key").is_disjoint(&rotated), "easyrsa has sent a key again");
     alice.assert_never_refused();
     model.assert_no_hook_failed();
+}
+
+/// The revisions that Juju has of the secret with the internal CA's key.
+fn ca_secret_revisions(model: &Model) -> Vec<u64> {
+    let json = |words: &[&str]| -> Value { serde_json::from_str(&model.run(words)).unwrap() };
+    let secrets = json(&["secrets", "--format=json"]);
+    let mut secrets = secrets.as_object().unwrap().iter();
+    let (id, _) = secrets.find(|(_, secret)| secret["label"] == "certificate-authority").unwrap();
+    let shown = json(&["show-secret", id, "--revisions", "--format=json"]);
+    shown[id]["revisions"].as_array().unwrap().iter().map(|it| it["revision"].as_u64().unwrap()).collect()
 }
 
 /// Returns as soon as all units are active and idle, after the guide's last step.

@@ -98,6 +98,11 @@ impl Event {
         matches!(self, Event::Look(name) if name.contains("-relation-"))
     }
 
+    /// Whether a secret that this unit has read has a new revision.
+    pub fn is_secret_changed(&self) -> bool {
+        matches!(self, Event::Look(name) if name == "secret-changed")
+    }
+
     /// The same hook, on a unit that turns out to be leaving.
     pub fn while_leaving(&self) -> Event {
         Event::Leaving(self.to_string().as_str().into())

@@ -40,6 +40,16 @@ impl JujuVersion {
         (self.major, self.minor) >= (3, 3)
     }
 
+    /// Whether a unit tracks a revision of its own application's secret, and can refresh it: since Juju 3.1.7.
+    pub fn tracks_own_secrets(self) -> bool {
+        (self.major, self.minor, self.patch) >= (3, 1, 7)
+    }
+
+    /// Whether every change of an option runs `config-changed`. Juju 4.0 runs no hook after `juju config --reset`.
+    pub fn announces_every_option(self) -> bool {
+        (self.major, self.minor) != (4, 0)
+    }
+
     /// Whether a secret's id can name its model, so that other models find it: since Juju 3.1.
     pub fn shares_secrets_across_models(self) -> bool {
         (self.major, self.minor) >= (3, 1)

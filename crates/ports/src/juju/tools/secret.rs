@@ -37,18 +37,22 @@ impl Tools {
     }
 
     /// The newest content, by label or by id (`secret:…`); `None` if there is no such secret. A label names
-    /// one of the application's own. The revision that this unit tracks does not change.
+    /// one of the application's own. A unit's first read of a secret makes it track that revision, which Juju then keeps.
+    /// Later reads do not change the tracked revision.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-get/>
     pub async fn secret_get(&self, name: &str) -> Result<Option<Databag>, ToolError> {
-        let args =
-            if name.starts_with("secret:") { vec![name, "--peek"] } else { vec!["--label", name, "--peek"] };
-        found(self.ask("secret-get", args, parse::strings).await)
+        self.read_secret(name, "--peek").await
     }
 
-    /// The newest content of another owner's secret (up to 3.1.6, Juju may refuse this call to the owner). This unit
-    /// tracks that revision from now on, so Juju no longer has to run `secret-changed` for it.
-    pub async fn secret_refresh(&self, id: &str) -> Result<Option<Databag>, ToolError> {
-        found(self.ask("secret-get", [id, "--refresh"], parse::strings).await)
+    /// The newest content, by label or by id. This unit tracks that revision from now on, so it no longer keeps an
+    /// earlier one in Juju. Up to 3.1.6, Juju may refuse this call to the owner.
+    pub async fn secret_refresh(&self, name: &str) -> Result<Option<Databag>, ToolError> {
+        self.read_secret(name, "--refresh").await
+    }
+
+    async fn read_secret(&self, name: &str, flag: &str) -> Result<Option<Databag>, ToolError> {
+        let args = if name.starts_with("secret:") { vec![name, flag] } else { vec!["--label", name, flag] };
+        found(self.ask("secret-get", args, parse::strings).await)
     }
 
     /// The id of an owned secret, including `secret:`; `None` if there is none with that label.
