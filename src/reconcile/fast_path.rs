@@ -1,5 +1,6 @@
 //! The fast path for `update-status`: if everything is unchanged and healthy, one hook tool call is enough to
-//! know, or two if this unit has made requests to monitoring charms, which only a leader may do.
+//! know. It takes another if this unit has made requests to monitoring charms, which only a leader may do, and another
+//! under Juju 4.0, which does not announce every change of an option.
 //!
 //! Every hook tool call costs a process, and this hook runs every few minutes on every unit. Anything that is
 //! not clearly healthy takes the normal path.
@@ -101,9 +102,12 @@ async fn are_current(settings: &Settings, context: &Context) -> bool {
 /// Whether the last status was healthy and everything behind it still holds.
 pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let now_s = clock::now_s();
+    let Some(last) = LastCheck::read().filter(|last| last.valid_s.contains(&now_s)) else { return false };
     // After a hook that failed and was skipped, the last status may be older than what Juju has announced.
-    let holds = |last: &LastCheck| last.valid_s.contains(&now_s) && remembered::has_note();
-    let Some(last) = LastCheck::read().filter(holds) else { return false };
+    let Some(answers) = remembered::last_answers() else { return false };
+    if !context.juju.announces_every_option() && !tools.are_options_unchanged(&answers).await {
+        return false;
+    }
     let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local(Scope::Members)) else {
         return false;
     };

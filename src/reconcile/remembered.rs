@@ -41,6 +41,10 @@ struct Note {
 }
 
 impl Note {
+    fn read(path: &Path) -> Option<Note> {
+        serde_json::from_slice(&files::read(path).ok()??).ok()
+    }
+
     /// If the note cannot be written, the next hook just takes longer.
     fn leave(&self, path: &Path) {
         if let Err(error) = self.write(path) {
@@ -90,12 +94,12 @@ pub fn begin(context: &Context, tools: &Tools) -> Result<Hook> {
 }
 
 fn begin_at(path: &Path, context: &Context, tools: &Tools, now_s: u64) -> Result<Hook> {
-    let note = files::read(path).ok().flatten();
+    let note = Note::read(path);
     files::remove_if_exists(path)?;
     let bound = bound(context);
     let counts =
         |note: &Note| note.bound == bound && (note.since_s..note.since_s + AGE_MAX_S).contains(&now_s);
-    let note = note.and_then(|text| serde_json::from_slice::<Note>(&text).ok()).filter(counts);
+    let note = note.filter(counts);
     let since_s = note.as_ref().map_or(now_s, |note| note.since_s);
     let tools = if context.action_name.is_some() {
         tools.clone()
@@ -107,9 +111,9 @@ fn begin_at(path: &Path, context: &Context, tools: &Tools, now_s: u64) -> Result
     Ok(Hook { tools, note: path.to_owned(), earlier: note, bound, since_s })
 }
 
-/// Whether the last run has left a note, as only a successful hook does.
-pub fn has_note() -> bool {
-    Path::new(NOTE).exists()
+/// The answers in the note of the last run; `None` unless that was a successful hook.
+pub fn last_answers() -> Option<Answers> {
+    Note::read(Path::new(NOTE)).map(|note| note.answers)
 }
 
 /// Called before an action that may change what Juju was told.

@@ -104,9 +104,13 @@ impl Model {
         self
     }
 
-    /// Resets etcd's options with these names, separated by commas.
+    /// Resets etcd's options with these names, separated by commas. Juju 4.0 runs no hook for that, so there the regular
+    /// check notices it.
     pub fn reset(&self, names: &str) -> &Model {
         self.run(&["config", "etcd", "--reset", names]);
+        if self.kind.juju == "4.0" {
+            self.check_all();
+        }
         self
     }
 

@@ -4,7 +4,7 @@
 //! Only answers are remembered, never what a hook has written: Juju may still discard that when the hook
 //! ends. An answer is valid as long as Juju is bound to run a hook before or with any change to it;
 //! [`Hook::announces`] has the table. Leadership, the expected units and the application's own data are
-//! always asked for.
+//! always asked for, and so are the options under Juju 4.0.
 //!
 //! Attached storage is always asked for too; `update-status`, `upgrade-charm`, `stop`, detaching storage and
 //! actions read everything. A databag is read before it is written, and if it is not as remembered, the run observes
@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::context::Context;
+use super::context::{Context, JujuVersion};
 use super::names::{RelationId, UnitName};
 
 /// What Juju itself writes into this unit's databags; the charm ignores it.
@@ -39,6 +39,7 @@ impl Answers {
 #[derive(Debug, Clone)]
 struct Hook {
     name: String,
+    juju: JujuVersion,
     unit: UnitName,
     relation: Option<RelationId>,
     remote_unit: Option<UnitName>,
@@ -131,6 +132,7 @@ impl Hook {
             return true;
         }
         match question {
+            Question::Options if !self.juju.announces_every_option() => true,
             // Also run when an address or a binding has changed.
             Question::Options | Question::Network(None) | Question::PublicAddress => {
                 self.is(&["config-changed"])
@@ -208,6 +210,7 @@ impl Memory {
     pub fn new(context: &Context, mut earlier: Answers, is_verified: bool) -> Memory {
         let hook = Hook {
             name: context.hook.trim_start_matches("hooks/").to_owned(),
+            juju: context.juju,
             unit: context.unit.clone(),
             relation: context.relation.as_ref().map(|relation| relation.id.clone()),
             remote_unit: context.relation.as_ref().and_then(|relation| relation.remote_unit.clone()),

@@ -271,9 +271,9 @@ reasons! {
             from the snap store. They do not upgrade or patch this unit's etcd. Reset the option, and [install new \
             releases yourself](../how-to/upgrade-etcd.md).";
     LogLevelIgnored
-        Active: "log-level in etcd_settings has no effect with debug=true: reset debug",
+        Active: "log-level in etcd_settings has no effect with debug=true: set debug=false",
         short: "debug=true overrides log-level",
-        next: "reset debug",
+        next: "set debug=false",
         flags: EndsByHook,
         help: "";
     Untested { minor: Minor = "4.0" }

@@ -121,6 +121,15 @@ async fn a_hook_asks_again_for_what_it_announces() {
 }
 
 #[tokio::test]
+async fn every_hook_reads_the_options_only_under_juju_4_0() {
+    for (version, reads_options) in [("3.6.31", false), ("4.0.18", true), ("4.1.0", false)] {
+        let hook = Context { juju: version.parse().unwrap(), ..context("leader-elected", None) };
+        let asked = calls(&hook, &hook).await;
+        assert_eq!(asked.iter().any(|call| call.starts_with("config-get")), reads_options, "{version}");
+    }
+}
+
+#[tokio::test]
 async fn a_full_check_an_upgraded_charm_and_a_departing_unit_ask_everything() {
     for hook in ["update-status", "install", "upgrade-charm", "stop", "data-storage-detaching"] {
         assert_eq!(calls(&context("start", None), &context(hook, None)).await.len(), 18, "{hook}");

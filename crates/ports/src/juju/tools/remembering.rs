@@ -59,9 +59,17 @@ impl Tools {
 
     /// Whether Juju still reports the addresses for this relation that are among these answers.
     pub async fn is_network_unchanged(&self, id: &RelationId, earlier: &Answers) -> bool {
-        let args = ["-r", &id.to_string(), id.endpoint()];
-        let Some(earlier) = earlier.get("network-get", &args) else { return false };
-        self.ask_juju("network-get", &args).await.is_ok_and(|now| now == *earlier)
+        self.is_unchanged("network-get", &["-r", &id.to_string(), id.endpoint()], earlier).await
+    }
+
+    /// Whether Juju still reports the options that are among these answers.
+    pub async fn are_options_unchanged(&self, earlier: &Answers) -> bool {
+        self.is_unchanged("config-get", &[], earlier).await
+    }
+
+    async fn is_unchanged(&self, tool: &str, args: &[&str], earlier: &Answers) -> bool {
+        let Some(earlier) = earlier.get(tool, args) else { return false };
+        self.ask_juju(tool, args).await.is_ok_and(|now| now == *earlier)
     }
 
     /// After a panic elsewhere the memory is still complete.

@@ -26,6 +26,16 @@ pub(super) fn all(w: &World) -> Vec<Warning> {
     warnings
 }
 
+/// The arguments of `juju config` that give one of these options its default. They name a default that is a value, because
+/// Juju 4.0 runs no hook after `--reset`.
+pub(super) fn reset_arguments(option: &str) -> String {
+    match option {
+        "channel" => "channel=auto".to_owned(),
+        "snapd_refresh" => "snapd_refresh=max".to_owned(),
+        _ => format!("--reset {option}"),
+    }
+}
+
 /// The options that are set and concern only the snap.
 fn snap_options(options: &Options) -> impl Iterator<Item = &'static str> {
     let all = [
@@ -45,6 +55,17 @@ mod tests {
     use super::*;
     use crate::decide::rig::worlds::{settled, three};
     use crate::world::Reading;
+
+    #[test]
+    fn a_printed_value_is_the_default_of_its_option() {
+        for option in ["channel", "snapd_refresh"] {
+            let arguments = reset_arguments(option);
+            let (name, value) = arguments.split_once('=').unwrap();
+            let Value::Object(values) = json!({name: value}) else { panic!() };
+            assert_eq!(name, option);
+            assert_eq!(Options::parse(&values).unwrap(), Options::parse(&Default::default()).unwrap());
+        }
+    }
 
     fn warnings(revision: &str, values: Value) -> Vec<Warning> {
         let mut w = settled(0, &three());

@@ -3,6 +3,7 @@
 use super::topic::Topic;
 use super::{Finding, Kubernetes, Measured};
 use crate::decide::reports::diagnosis::{Diagnosis, with_remedy};
+use crate::decide::reports::ignored_options;
 use crate::reason::{BackupTrouble, Reason, Warning};
 use crate::world::{Reading, World};
 
@@ -54,8 +55,8 @@ fn of_warning(w: &World, measured: &Measured, warning: &Warning) -> Option<Diagn
         {
             return None;
         }
-        Warning::OptionIgnored { option, .. } => plain.config(w, &format!("--reset {option}")),
-        Warning::LogLevelIgnored => plain.config(w, "--reset debug"),
+        Warning::OptionIgnored { option, .. } => plain.config(w, &ignored_options::reset_arguments(option)),
+        Warning::LogLevelIgnored => plain.config(w, "debug=false"),
         Warning::Backups { trouble } => Finding::new(trouble.to_string()).run(w, "health"),
         _ => plain,
     };
