@@ -35,8 +35,7 @@ pub struct Facts {
     pub(super) request: Option<Request>,
     /// Where clients outside the cloud reach it.
     pub(super) public_address: Reading<Option<String>>,
-    /// The attached instance of storage `data`, and its device.
-    pub(super) storage: Option<(String, Reading<PathBuf>)>,
+    pub(super) storage: Option<ListedStorage>,
     /// The files attached as etcd's snap and its base: read once per run, and only while there is no data.
     attached: OnceCell<Option<(PathBuf, Option<PathBuf>)>>,
     /// What the store has in the operator's channel: asked once per run, and only if it matters.
@@ -44,6 +43,14 @@ pub struct Facts {
     pub(super) snapd_says: OnceCell<SnapdSays>,
     /// Where this unit's log ends: reading it may take a while.
     pub(super) log_end: OnceCell<Reading<LogEnd>>,
+}
+
+/// The instance of storage `data` that Juju lists for this unit.
+#[derive(Debug, Clone)]
+pub(super) struct ListedStorage {
+    pub id: String,
+    /// The path of its device; `None` if Juju reports that the storage is not provisioned.
+    pub location: Reading<Option<PathBuf>>,
 }
 
 impl Facts {
@@ -160,16 +167,11 @@ pub(super) async fn source(facts: &Facts, lowest: Option<Minor>, tools: &Tools) 
 }
 
 /// The attached instance of storage `data`; there is at most one.
-async fn storage(tools: &Tools) -> Result<Option<(String, Reading<PathBuf>)>> {
+async fn storage(tools: &Tools) -> Result<Option<ListedStorage>> {
     let ids = tools.storage_ids("data").await.context("cannot list the storage")?;
     let Some(id) = ids.into_iter().next() else { return Ok(None) };
-    let device = match tools.storage(&id).await {
-        Ok(location) if location.as_os_str().is_empty() => {
-            Reading::Unknown("it has no device yet".to_owned())
-        }
-        read => read.into(),
-    };
-    Ok(Some((id, device)))
+    let location = tools.storage(&id).await.into();
+    Ok(Some(ListedStorage { id, location }))
 }
 
 /// This world, with Juju's current answers about units and leadership.

@@ -1,23 +1,28 @@
 //! The attached device and its mounted file system. An unreadable file system is reported, and never counts
 //! as empty.
 
-use std::path::PathBuf;
-
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::host::etcd_service;
 use etcd_charm_ports::host::record::text;
 use etcd_charm_ports::host::volume::{self, MountUnit};
 use etcd_charm_ports::paths::{STORAGE, STORAGE_DATA, STORAGE_OWNER, STORAGE_RULES};
 use etcd_charm_rules::state::StateFile;
-use etcd_charm_rules::world::{Attached, Data, Inside, Mounted, Owner, Place, Reading, Volume};
+use etcd_charm_rules::world::{
+    Attached, AttachedDevice, Data, Inside, Mounted, Owner, Place, Reading, Volume,
+};
 
+use super::juju::ListedStorage;
 use super::place;
 
-pub(super) async fn attached(known: Option<&(String, Reading<PathBuf>)>) -> Option<Attached> {
-    let (id, device) = known?;
-    let device = match device {
-        Reading::Known(path) => volume::probe(path).await.into(),
-        Reading::Unknown(why) => Reading::Unknown(why.clone()),
+pub(super) async fn attached(listed: Option<&ListedStorage>) -> Option<Attached> {
+    let ListedStorage { id, location } = listed?;
+    let device = match location {
+        Reading::Known(Some(path)) => match volume::probe(path).await {
+            Ok(device) => AttachedDevice::Known(device),
+            Err(error) => AttachedDevice::Unknown(format!("{error:#}")),
+        },
+        Reading::Known(None) => AttachedDevice::NotProvisioned,
+        Reading::Unknown(why) => AttachedDevice::Unknown(why.clone()),
     };
     Some(Attached { id: id.clone(), device })
 }

@@ -171,6 +171,34 @@ fn a_new_volume_that_reads_as_random_bytes_is_formatted() {
     model.assert_no_hook_failed();
 }
 
+#[test]
+fn storage_without_a_device_is_awaited_unless_it_has_the_data() {
+    let model = Model::new(PRESENT);
+    model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
+    model.settle(1);
+    model.etcdctl("etcd/0", "put kept yes");
+    let pid = model.server_pid("etcd/0");
+    model.run(&["lab", "stall-storage", "etcd/0"]);
+    model.run(&["add-storage", "etcd/0", "data=loop,1G"]);
+    assert_eq!(checked(&model), "waiting Juju is attaching storage data/0: see juju storage");
+    assert_eq!(model.server_pid("etcd/0"), pid, "the member keeps serving");
+
+    model.run(&["lab", "resume-storage", "etcd/0"]);
+    settle_there(&model, "etcd/0");
+    model.run(&["lab", "hide-device", "data/0"]);
+    // The fast path does not ask Juju about storage.
+    model.shell("etcd/0", "rm /run/etcd-charm.status");
+    let status = checked(&model);
+    assert!(
+        status.starts_with("blocked etcd's data is on storage, but the device of data/0 is missing"),
+        "{status}"
+    );
+    model.run(&["lab", "reveal-device", "data/0"]);
+    assert_eq!(checked(&model), HEALTHY);
+    assert_eq!(model.get("etcd/0", "kept"), "yes");
+    model.assert_no_hook_failed();
+}
+
 /// What other programs leave on a device: a few bytes at its start, or a whole file system.
 const FOREIGN: [(&str, &str, &str); 7] = [
     ("swap", "mkswap $D", "holds swap and was not touched"),

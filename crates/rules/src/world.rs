@@ -84,7 +84,7 @@ pub use secret::SecretContent;
 pub use service::{Lifetime, Service};
 pub use snapd::{SnapdSays, Unready};
 pub use source::Source;
-pub use storage::{Attached, Inside, Mounted, Owner, Volume};
+pub use storage::{Attached, AttachedDevice, Inside, Mounted, Owner, Volume};
 pub use tracked_channel::{TrackedChannel, is_followed};
 pub use unread::Unread;
 

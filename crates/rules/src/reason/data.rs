@@ -24,6 +24,17 @@ reasons! {
         short: "storage {id} cannot be {how}: {why}" | "storage {id} cannot be {how}",
         help: "The storage cannot be found, formatted or mounted. If the status says `cannot be read`, the storage \
             is mounted but unreadable.";
+    Attaching { id: String = "data/0" }
+        Waiting: "Juju is attaching storage {id}: see juju storage",
+        help: "A member that is serving keeps serving, and moves its data to the storage once it is attached. A new \
+            unit does not start etcd until then. If the status persists, `juju storage` shows the cloud's error.";
+    DeviceMissing { id: String = "data/0" }
+        Blocked: "etcd's data is on storage, but the device of {id} is missing: see juju storage, and reconnect \
+            the volume in the cloud, or replace this unit",
+        short: "etcd's data is on storage, but the device of {id} is missing",
+        next: "see juju storage",
+        help: "Juju lists the storage, but reports no device for it. The charm does not start etcd without its data. \
+            After `juju attach-storage`, the status ends when Juju has attached the device.";
     MountPointTaken { id: String = "data/0", source: String = "/dev/sdc" }
         Blocked: "storage {id} cannot be used: {source} is mounted at {STORAGE}: unmount it",
         short: "storage {id} cannot be used: another device is mounted at {STORAGE}",

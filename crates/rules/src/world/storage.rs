@@ -20,7 +20,28 @@ pub struct Attached {
     /// The instance, such as `data/0`.
     pub id: String,
     /// Its device, in its current state.
-    pub device: Reading<Device>,
+    pub device: AttachedDevice,
+}
+
+/// The device of the storage that Juju lists for this unit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AttachedDevice {
+    /// Probed in this run.
+    Known(Device),
+    /// Juju reports no device: it is still attaching the storage, or the device has vanished.
+    NotProvisioned,
+    /// It could not be found or probed, with the cause as text.
+    Unknown(String),
+}
+
+impl AttachedDevice {
+    /// The device, if it was probed.
+    pub fn known(&self) -> Option<&Device> {
+        match self {
+            AttachedDevice::Known(device) => Some(device),
+            AttachedDevice::NotProvisioned | AttachedDevice::Unknown(_) => None,
+        }
+    }
 }
 
 /// How storage is used on this machine.

@@ -17,15 +17,20 @@ impl Tools {
         self.ask("storage-list", [name], parse::list).await
     }
 
-    /// The mount point or the device of an instance; empty until it is provisioned.
+    /// The mount point or the device of an instance; `None` if Juju is still attaching it, or if its device has vanished.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/storage-get/>
-    pub async fn storage(&self, id: &str) -> Result<PathBuf, ToolError> {
+    pub async fn storage(&self, id: &str) -> Result<Option<PathBuf>, ToolError> {
         #[derive(Deserialize)]
         struct Answer {
             #[serde(default)]
             location: PathBuf,
         }
-        self.ask("storage-get", ["-s", id], parse::typed).await.map(|answer: Answer| answer.location)
+        match self.ask("storage-get", ["-s", id], parse::typed).await {
+            Ok(Answer { location }) if location.as_os_str().is_empty() => Ok(None),
+            Ok(Answer { location }) => Ok(Some(location)),
+            Err(error) if is_without_device(&error) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// A resource's file. It is not executable, and Juju overwrites it in place on a later upload: copy it
@@ -52,6 +57,11 @@ impl Tools {
     }
 }
 
+/// Juju 4 has a second wording, for a volume that is attached while its device has not appeared.
+fn is_without_device(error: &ToolError) -> bool {
+    error.says("not provisioned") || (error.says("for storage attachment") && error.says("missing"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::fake::FakeTools;
@@ -64,8 +74,24 @@ mod tests {
             .tool("storage-get", r#"echo '{"kind":"block","location":"/dev/loop7"}'"#);
         let tools = fake.tools();
         assert_eq!(tools.storage_ids("data").await.unwrap(), ["data/0"]);
-        assert_eq!(tools.storage("data/0").await.unwrap(), PathBuf::from("/dev/loop7"));
+        assert_eq!(tools.storage("data/0").await.unwrap(), Some(PathBuf::from("/dev/loop7")));
         assert_eq!(fake.calls()[1], "storage-get|--format=json|-s|data/0");
+    }
+
+    #[tokio::test]
+    async fn only_jujus_words_for_a_missing_device_mean_that_there_is_none() {
+        for (message, is_without_device) in [
+            ("storage data/0 not provisioned", true),
+            (r#"block device for storage attachment "storage-data-0" for unit "etcd/0" missing"#, true),
+            ("connection is shut down", false),
+        ] {
+            let fake = FakeTools::new().tool("storage-get", &format!("echo 'ERROR {message}' >&2; exit 2"));
+            assert_eq!(
+                fake.tools().storage("data/0").await.ok(),
+                is_without_device.then_some(None),
+                "{message}"
+            );
+        }
     }
 
     #[tokio::test]

@@ -30,7 +30,9 @@ use crate::decide::{Next, Waiting};
 use crate::event::Event;
 use crate::reason::{DataReason, Reason};
 use crate::step::{Step, StepKind};
-use crate::world::{Attached, Data, Inside, Membership, Owner, Reading, Service, SetAside, World};
+use crate::world::{
+    Attached, AttachedDevice, Data, Inside, Membership, Owner, Reading, Service, SetAside, World,
+};
 
 /// Prevents etcd from starting without its storage.
 const RULES: &str = include_str!("../../../../../templates/storage.conf");
@@ -195,8 +197,12 @@ fn device(w: &World) -> Use {
         Err(DataReason::StorageUnusable { id: id.to_owned(), how, why: why.to_owned() })
     };
     let device = match &attached.device {
-        Reading::Known(device) => device,
-        Reading::Unknown(why) => return unusable("used", why),
+        AttachedDevice::Known(device) => device,
+        AttachedDevice::NotProvisioned if w.host.disk.place.is_on_storage() => {
+            return Err(DataReason::DeviceMissing { id: id.to_owned() });
+        }
+        AttachedDevice::NotProvisioned => return Err(DataReason::Attaching { id: id.to_owned() }),
+        AttachedDevice::Unknown(why) => return unusable("used", why),
     };
     if let Some(error) = w.attempts.first_failure(&[StepKind::FormatStorage, StepKind::MountStorage]) {
         return unusable("used", &error);

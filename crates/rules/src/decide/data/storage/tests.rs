@@ -21,7 +21,7 @@ fn ours(uuid: &str) -> Content {
 
 pub(super) fn attach(w: &mut World, content: Content) {
     let device = Device { path: PathBuf::from("/dev/sdb"), number: (8, 16), content };
-    w.storage = Some(Attached { id: ID.into(), device: Reading::Known(device) });
+    w.storage = Some(Attached { id: ID.into(), device: AttachedDevice::Known(device) });
 }
 
 /// Mounted and guarded, with this content.
@@ -111,13 +111,31 @@ fn only_empty_devices_are_formatted_and_only_the_charms_file_systems_mounted() {
             told(&w)
         );
     }
-    w.storage = Some(Attached { id: ID.into(), device: Reading::Unknown("cannot find /dev/sdb".into()) });
+    w.storage =
+        Some(Attached { id: ID.into(), device: AttachedDevice::Unknown("cannot find /dev/sdb".into()) });
     assert_eq!(
         told(&w),
         format!(
             "blocked storage data/0 cannot be used: cannot find /dev/sdb; detach it (juju detach-storage data/0), or {AGAIN}"
         )
     );
+}
+
+#[test]
+fn storage_without_a_device_is_awaited_unless_it_has_the_data() {
+    let without_device = |mut w: World| {
+        w.storage = Some(Attached { id: ID.into(), device: AttachedDevice::NotProvisioned });
+        w
+    };
+    let attaching = "waiting Juju is attaching storage data/0: see juju storage";
+    assert_eq!(told(&without_device(ready(0))), attaching, "a new unit does not start elsewhere");
+    assert_eq!(told(&without_device(settled(0, &three()))), attaching, "a member keeps serving");
+    let missing = "blocked etcd's data is on storage, but the device of data/0 is missing";
+    let mut w = without_device(settled_there());
+    assert!(told(&w).starts_with(missing), "{}", told(&w));
+    (w.host.server.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
+    (w.host.disk.volume.mounted, w.host.disk.data) = (None, Data::Empty);
+    assert!(told(&w).starts_with(missing), "{}", told(&w));
 }
 
 /// As the earlier charm left it: mounted, with an unlabelled file system.

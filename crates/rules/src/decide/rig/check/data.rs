@@ -266,7 +266,7 @@ pub(super) fn check_set_aside(w: &World, why: SetAside, place: &Place) -> Verdic
 pub(super) fn check_format(w: &World, id: &str, device: &Path) -> Verdict {
     let attached =
         w.storage.as_ref().filter(|attached| attached.id == id).ok_or("the storage is not attached")?;
-    let Reading::Known(found) = &attached.device else { return Err("the device cannot be read".into()) };
+    let found = attached.device.known().ok_or("the device cannot be read")?;
     demand(found.path == device, "this is another device")?;
     demand(!is_on_storage(w), "etcd's data is on storage")?;
     demand(w.host.disk.volume.mounted.is_none(), "a file system is mounted")?;
@@ -326,7 +326,7 @@ pub(super) fn check_damaged(w: &World, member: MemberId, place: &Place) -> Verdi
 /// A file system that somebody mounted at the charm's mount point becomes the charm's.
 pub(super) fn check_adopt(w: &World, device: &Path, uuid: &str) -> Verdict {
     let attached = w.storage.as_ref().ok_or("the storage is not attached")?;
-    let Reading::Known(found) = &attached.device else { return Err("the device cannot be read".into()) };
+    let found = attached.device.known().ok_or("the device cannot be read")?;
     let is_it = matches!(&found.content, Content::FileSystem { uuid: found, .. } if found == uuid);
     demand(found.path == device && is_it && w.host.disk.volume.mounted.is_some(), "this is another device")
 }

@@ -14,8 +14,8 @@ use crate::relations::cluster::PeerMove;
 use crate::state::restore::Journal;
 use crate::step::{Removal, Step};
 use crate::world::{
-    Attached, ConfigFile, Data, Health, Inside, Leadership, Membership, Mounted, OwnServer, Owner, Peer,
-    Place, Reading, RestartDue, Service, SetAside, World,
+    Attached, AttachedDevice, ConfigFile, Data, Health, Inside, Leadership, Membership, Mounted, OwnServer,
+    Owner, Peer, Place, Reading, RestartDue, Service, SetAside, World,
 };
 
 fn refusal(w: &World, next: &Next) -> String {
@@ -300,7 +300,7 @@ fn only_empty_devices_are_formatted_and_only_unused_storage_is_unmounted() {
         [(Content::Noise, "random"), (Content::Unrecognized, "hold data"), (luks, "signature")]
     {
         let mut w = ready(0);
-        let device = Reading::Known(Device { path: "/dev/sdb".into(), number: (8, 16), content });
+        let device = AttachedDevice::Known(Device { path: "/dev/sdb".into(), number: (8, 16), content });
         w.storage = Some(Attached { id: "data/0".into(), device });
         w.host.disk.volume.used.insert("data/0 m".into());
         assert!(refused(&w, format.clone()).contains(why), "{why}");

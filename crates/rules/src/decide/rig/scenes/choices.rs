@@ -242,4 +242,8 @@ pub(crate) enum Volume {
     MountedUnreadable,
     /// etcd's configuration names the storage, but there is none.
     Taken,
+    /// Juju lists it, and has not provisioned it yet.
+    Attaching,
+    /// The data is there, and Juju reports no device.
+    Vanished,
 }

@@ -149,8 +149,11 @@ impl Machine {
     }
 
     pub(super) fn is_on_storage(&self) -> bool {
-        use Volume::{MountedUnreadable, OfAnother, Own, Taken, Unclaimed, Unmounted};
-        matches!(self.volume, MountedUnreadable | OfAnother(_) | Own | Taken | Unclaimed | Unmounted)
+        use Volume::{MountedUnreadable, OfAnother, Own, Taken, Unclaimed, Unmounted, Vanished};
+        matches!(
+            self.volume,
+            MountedUnreadable | OfAnother(_) | Own | Taken | Unclaimed | Unmounted | Vanished
+        )
     }
 
     pub(super) fn stand(&self, w: &mut World, scene: &Scene) {
@@ -250,7 +253,11 @@ impl Machine {
         let has_gone = self.installation == Setup::None
             || matches!(
                 self.volume,
-                Volume::Taken | Volume::Unmounted | Volume::MountedUnreadable | Volume::OfAnother(_)
+                Volume::Taken
+                    | Volume::Unmounted
+                    | Volume::Vanished
+                    | Volume::MountedUnreadable
+                    | Volume::OfAnother(_)
             );
         if has_gone && w.host.server.service == Service::Running {
             w.host.server.service =

@@ -9,7 +9,7 @@ use proptest::sample::select;
 
 use super::choices::{Machine, Scene, Volume};
 use crate::decide::rig::worlds::CLUSTER;
-use crate::world::{Attached, Data, Inside, Mounted, Owner, Place, Reading, World};
+use crate::world::{Attached, AttachedDevice, Data, Inside, Mounted, Owner, Place, Reading, World};
 
 const UUID: &str = "7e6d-1";
 const RULES: &str = include_str!("../../../../../../templates/storage.conf");
@@ -17,8 +17,8 @@ const UNIT: &str = include_str!("../../../../../../templates/media-etcd.mount");
 
 pub(super) fn volume() -> impl Strategy<Value = Volume> {
     use Volume::{
-        Begun, Beside, Blank, Foreign, MountedUnreadable, Noise, OfAnother, Own, Taken, Unclaimed, Unmounted,
-        Unreadable,
+        Attaching, Begun, Beside, Blank, Foreign, MountedUnreadable, Noise, OfAnother, Own, Taken, Unclaimed,
+        Unmounted, Unreadable, Vanished,
     };
     let attached = vec![
         Blank,
@@ -36,6 +36,8 @@ pub(super) fn volume() -> impl Strategy<Value = Volume> {
         OfAnother(3),
         MountedUnreadable,
         Taken,
+        Attaching,
+        Vanished,
     ];
     prop_oneof![3 => Just(Volume::None), 1 => select(attached)]
 }
@@ -75,8 +77,9 @@ impl Machine {
         w.storage = content.map(|content| Attached {
             id: "data/0".into(),
             device: match self.volume {
-                Volume::Unreadable => Reading::Unknown("cannot find /dev/sdb".into()),
-                _ => Reading::Known(Device { path, number: (8, 16), content }),
+                Volume::Unreadable => AttachedDevice::Unknown("cannot find /dev/sdb".into()),
+                Volume::Attaching | Volume::Vanished => AttachedDevice::NotProvisioned,
+                _ => AttachedDevice::Known(Device { path, number: (8, 16), content }),
             },
         });
         w.host.disk.volume.formatting = (self.volume == Volume::Begun).then(|| w.storage_mark("data/0"));
@@ -91,13 +94,14 @@ impl Machine {
             Volume::MountedUnreadable => Some(Reading::Unknown("input/output error".into())),
             _ => None,
         };
-        let is_set_up = inside.is_some() || matches!(self.volume, Volume::Taken | Volume::Unmounted);
+        let is_set_up =
+            inside.is_some() || matches!(self.volume, Volume::Taken | Volume::Unmounted | Volume::Vanished);
         w.host.disk.volume.mounted =
             inside.map(|inside| Mounted { number: (8, 16), source: "/dev/sdb".into(), inside });
         w.host.disk.volume.unit = is_set_up.then(|| MountUnit::new(STORAGE).text(UNIT, UUID));
         w.host.disk.volume.rules = is_set_up.then(|| RULES.into());
         match self.volume {
-            Volume::Taken | Volume::Unmounted => w.host.disk.data = Data::Empty,
+            Volume::Taken | Volume::Unmounted | Volume::Vanished => w.host.disk.data = Data::Empty,
             Volume::MountedUnreadable => w.host.disk.data = Data::Partial("a readable storage"),
             _ => {}
         }
