@@ -51,6 +51,7 @@ pub(crate) fn trouble(w: &World) -> Option<Reason> {
     let authority = match &w.server_ca.relation {
         _ if w.server_ca.is_internal() => "the internal CA",
         Some((_, authority)) => authority,
+        None if w.is_new_unit() => return Some(CertificateReason::RelationsUnknown.into()),
         None => {
             return Some(
                 CertificateReason::NoAuthority { application: w.unit.application().to_owned() }.into(),

@@ -32,6 +32,9 @@ fn a_new_unit_installs_then_asks_for_certificates() {
     let told = "Missing relation to certificate authority. Relate one, or run juju config etcd \
         certificate_authority=internal";
     assert_eq!(done(next(&w)).in_table(), told);
+    w.peers.relation = None;
+    w.event = Event::Look("install".into());
+    assert_eq!(done(next(&w)).to_string(), "waiting Waiting for Juju to show this unit's relations");
 }
 
 #[test]

@@ -16,6 +16,10 @@ reasons! {
         help: "etcd cannot start without certificates. If etcd is already running, it keeps running. The command \
             selects the charm's own CA. Alternatively, [relate a certificate \
             provider](../how-to/certificates.md#use-a-certificate-provider).";
+    RelationsUnknown
+        Waiting: "Waiting for Juju to show this unit's relations",
+        help: "Juju shows a new unit its relations only after the `install` hook, so the unit cannot tell yet whether a \
+            certificate provider is related.";
     RelationUnread { unread: Unread = "relation certificates:1 cannot be read: …" }
         Blocked: "No TLS certificates: {unread}",
         short: "No TLS certificates: the relation to the certificate provider cannot be read",
