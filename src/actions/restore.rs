@@ -10,6 +10,7 @@ mod preflight;
 pub(super) mod stored;
 mod subject;
 mod target_check;
+mod undo;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -24,8 +25,8 @@ use etcd_charm_ports::etcd::{Client, ClusterId, Hold, Permission};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::retry::{insist, time_to_copy};
 use etcd_charm_rules::decide::access::users;
+use etcd_charm_rules::decide::disasters::hold;
 use etcd_charm_rules::decide::disasters::restore_plan::{self, Fence, Swap, unfenced};
-use etcd_charm_rules::decide::disasters::{hold, manual_restore};
 use etcd_charm_rules::state::restore::{Journal, Phase};
 use etcd_charm_rules::world::{Data, World};
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,7 @@ use serde::{Deserialize, Serialize};
 use self::attached::{Attached, Origin};
 use self::preflight::{Preflight, Prepared};
 use self::stored::StoredState;
+use self::undo::Undo;
 use super::backups::elsewhere::{self, Request};
 use super::call::{Call, Seen};
 use super::cluster::own_client;
@@ -180,7 +182,8 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     };
     let exchanged = exchanged.await;
     results.extend(attached.results(&plan, admitted.as_deref()));
-    results.extend(afterwards(&world, &attached, &clients, saved.as_deref()));
+    let undo = Undo::of(&world, &journal, saved.as_deref());
+    results.extend(afterwards(&world, &attached, &clients, &undo, parameters));
     // Otherwise the unit's status would count it as old data.
     drop(attached);
     if exchanged.is_err() {
@@ -204,27 +207,24 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
 }
 
 /// What the operator has lost, has still to do, and can do about it.
-fn afterwards(world: &World, attached: &Attached, clients: &Clients, saved: Option<&Path>) -> Results {
+fn afterwards(
+    world: &World,
+    attached: &Attached,
+    clients: &Clients,
+    undo: &Undo<'_>,
+    parameters: &Parameters,
+) -> Results {
     let others: Vec<String> = world.peers.existing().map(|(unit, _)| unit.to_string()).collect();
     let rejoin =
         (!others.is_empty()).then(|| format!("wait for {} to rejoin the cluster; ", others.join(", ")));
     let next = format!("{}{}", rejoin.unwrap_or_default(), clients.after_restore());
-    let has_log = super::backups::settings(&world.host).is_some_and(|it| it.has_log())
-        && manual_restore::status(world).is_none();
-    let old_data = "attach the snap/db file from the old data as the snapshot resource, and run restore \
-        skip-hash-check=true";
-    let undo = match (world.own_status().filter(|_| has_log), saved) {
-        (_, Some(saved)) => format!("attach {} as the snapshot resource, and run restore", saved.display()),
-        (Some(own), None) => format!(
-            "run restore revision={} (or a later revision), if list-backups shows that revision; otherwise \
-             {old_data}",
-            own.revision
-        ),
-        (None, None) => old_data.to_owned(),
-    };
-    let lost = [("gave-up", attached.given_up()), ("undo", undo)];
-    let all = lost.into_iter().filter(|_| world.host.disk.data == Data::Present).chain([("next", next)]);
-    grouped("restore", all)
+    let mut results = vec![("next", next)];
+    if world.host.disk.data == Data::Present {
+        results.extend([("gave-up", attached.given_up()), ("undo", undo.instructions())]);
+        let command = undo.command(&world.unit, &parameters.stored_state.identity_for_own_backups());
+        results.extend(command.map(|command| ("undo-command", command)));
+    }
+    grouped("restore", results)
 }
 
 /// Finishes or undoes an earlier restore or recovery. If that has put other data into service, Juju only

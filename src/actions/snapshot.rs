@@ -19,7 +19,7 @@ use etcd_charm_rules::decide::disasters::manual_restore;
 use etcd_charm_rules::world::{Host, OwnServer};
 use serde::{Deserialize, Serialize};
 
-use self::target::{Target, archive_results, telling};
+use self::target::{Target, archive_results, copy_command, telling};
 use super::call::{Call, Observed};
 use super::cluster::{Cluster, own_client, why_silent};
 use super::report::{HOME, Report, Results};
@@ -53,23 +53,22 @@ pub(super) async fn run(call: Call<'_>, observed: &Observed, parameters: &Parame
         other => bail!("keys-version: {other} is neither v3 nor v2"),
     };
     if observed.world().is_ok_and(|world| manual_restore::status(world).is_some()) {
-        add_restore_commands(unit, &mut results)?;
+        let commands = restore_commands(unit, Path::new(&results["snapshot.path"]));
+        results.insert("next".to_owned(), commands.context("the snapshot has no file name")?);
     }
     Ok(Report::of(results))
 }
 
-/// Adds the result `next`, with the commands that restore the saved snapshot in this application.
-fn add_restore_commands(unit: &UnitName, results: &mut Results) -> Result<()> {
+/// The commands that restore a snapshot on this unit in its application; `None` if the path names no file.
+pub(super) fn restore_commands(unit: &UnitName, path: &Path) -> Option<String> {
     let application = unit.application();
-    let file = Path::new(&results["snapshot.path"]).file_name().context("the snapshot has no file name")?;
     let commands = [
-        results["copy.cmd"].clone(),
-        format!("juju attach-resource {application} snapshot={}", file.display()),
+        copy_command(unit, path),
+        format!("juju attach-resource {application} snapshot={}", path.file_name()?.display()),
         format!("juju run {application}/leader restore --wait=30m"),
     ];
     // If the copy fails, the restore must not run with a snapshot that was attached earlier.
-    results.insert("next".to_owned(), commands.join(" &&\n"));
-    Ok(())
+    Some(commands.join(" &&\n"))
 }
 
 async fn database(unit: &UnitName, look: &Local, target: &str, tools: &Tools) -> Result<Results> {

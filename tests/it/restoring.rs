@@ -167,6 +167,9 @@ fn a_restore_takes_the_whole_cluster_along(kind: Kind) {
     let kept = model.shell("etcd/1", "ls -d /var/lib/etcd-charm/kept/member.before-restore-*/wal");
     assert!(!kept.is_empty());
     written.verify();
+    model.paste(results["restore"]["undo-command"].as_str().unwrap());
+    model.settle(3);
+    assert!(keys(&model, "etcd/0", "compare", 500, "new-"), "the printed commands undo the restore");
     model.assert_no_hook_failed();
 }
 

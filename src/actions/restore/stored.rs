@@ -123,9 +123,15 @@ impl StoredState {
             .collect()
     }
 
+    /// The parameter `identity` as text to append to a command for this application's own backups. The key of another
+    /// `source` is left out, because it would replace the key in `backup_identity`.
+    pub fn identity_for_own_backups(&self) -> String {
+        if self.source.is_empty() { StoredState::words("", &self.identity) } else { String::new() }
+    }
+
     /// The private keys that open these backups.
-    pub async fn keys(&self, opened: &Opened<'_>, tools: &Tools) -> Result<Keys> {
-        opened.keys(&self.identity, tools).await
+    pub async fn keys(&self, opened: &Opened<'_>, world: &World, tools: &Tools) -> Result<Keys> {
+        opened.keys(&self.identity, Some(world), tools).await
     }
 
     /// The given `source`, `identity` and `backup-id` as text to append to a suggested command.

@@ -54,19 +54,22 @@ impl Target {
     }
 }
 
+/// The command that copies a file from this unit to the operator's current directory.
+pub(super) fn copy_command(unit: &UnitName, path: &Path) -> String {
+    let source = format!("{unit}:{}", path.display());
+    // Only a NUL byte cannot be quoted, and no path has one.
+    format!("juju scp {} .", shlex::try_quote(&source).unwrap_or_default())
+}
+
 /// Results common to all archives.
 pub(super) fn archive_results(unit: &UnitName, path: &Path, bytes: u64, sha256: String) -> Results {
     let warning = copy_warning(unit, path);
-    let path = path.display();
-    let source = format!("{unit}:{path}");
-    // Only a NUL byte cannot be quoted, and no path has one.
-    let source = shlex::try_quote(&source).unwrap_or_default();
     let mut results = Results::from([
-        ("snapshot.path".to_owned(), path.to_string()),
+        ("snapshot.path".to_owned(), path.display().to_string()),
         ("snapshot.size".to_owned(), du_style(bytes)),
         ("snapshot.size-bytes".to_owned(), bytes.to_string()),
         ("snapshot.sha256".to_owned(), sha256),
-        ("copy.cmd".to_owned(), format!("juju scp {source} .")),
+        ("copy.cmd".to_owned(), copy_command(unit, path)),
     ]);
     results.extend(warning);
     results

@@ -69,6 +69,22 @@ pub fn three_commands_give_undo_and_restore(model: &Model) {
 }
 
 #[test]
+fn the_printed_command_undoes_a_restore() {
+    let model = &cluster(PRESENT, 1, &[]);
+    model.settle(1);
+    await_health(model, UNIT, "ok");
+    let revision = store(model, "order paid");
+    put(model, "order shipped");
+    let restored = model.run_action(UNIT, &["restore", &format!("revision={revision}")]);
+    model.settle(1);
+    assert_eq!(model.get(UNIT, "order"), "paid");
+    model.paste(text(&restored["restore"]["undo-command"]));
+    model.settle(1);
+    assert_eq!(model.get(UNIT, "order"), "shipped");
+    model.assert_no_hook_failed();
+}
+
+#[test]
 fn a_new_leader_leads_to_the_backups_of_an_older_unit() {
     let model = &cluster(PRESENT, 1, &[]);
     model.settle(1);
