@@ -251,9 +251,7 @@ impl Action {
                 upgrade::run(call, &call.on_leader(observed, "upgrade all units", "", given.check)?, &given)
                     .await
             }
-            Action::VerifyBackup(given) => {
-                backups::verify(observed.host()?, &context.unit, &given, tools).await
-            }
+            Action::VerifyBackup(given) => backups::verify(&observed, &context.unit, &given, tools).await,
         }
     }
 

@@ -6,7 +6,7 @@ pub(super) mod list;
 
 use std::path::Path;
 
-use anyhow::{Context as _, Error, Result, anyhow, ensure};
+use anyhow::{Context as _, Error, Result, anyhow, bail, ensure};
 use etcd_charm_backups::backup::drill;
 use etcd_charm_backups::backup::full::{Shortcuts, Taker};
 use etcd_charm_backups::format::codec::Keys;
@@ -22,13 +22,15 @@ use etcd_charm_ports::host::directory::ScratchDir;
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::paths::{COMMON, backups};
 use etcd_charm_rules::decide::backups::built_in::enabling_command;
+use etcd_charm_rules::decide::backups::secret_keys;
 use etcd_charm_rules::options::KeyPlace;
-use etcd_charm_rules::world::Host;
 use etcd_charm_rules::world::backups::{PrivateKeys, Settings};
+use etcd_charm_rules::world::{Host, SecretContent, World};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::create::Create;
 pub(super) use self::create::create;
+use super::call::Observed;
 use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
 use crate::act::{is_store_paused, tell_service};
@@ -50,6 +52,7 @@ pub(super) fn settings(host: &Host) -> Option<&Settings> {
 pub(super) struct Opened<'a> {
     pub settings: &'a Settings,
     pub store: Store,
+    unit: UnitName,
 }
 
 impl Opened<'_> {
@@ -72,7 +75,8 @@ impl Opened<'_> {
 
     fn with_retries<'a>(host: &'a Host, unit: &UnitName, retries: Retries) -> Result<Opened<'a>> {
         let settings = settings(host).ok_or_else(|| NoStore(unit.clone()))?;
-        Ok(Opened { settings, store: Store::with_retries(&settings.location, &settings.proxies, retries)? })
+        let store = Store::with_retries(&settings.location, &settings.proxies, retries)?;
+        Ok(Opened { settings, store, unit: unit.clone() })
     }
 
     /// Connects to this unit's member.
@@ -89,7 +93,7 @@ impl Opened<'_> {
     ) -> Taker<'a> {
         let work = Path::new(backups::WORK);
         let scratch_dir = scratch_dir.path();
-        let Opened { settings, store } = self;
+        let Opened { settings, store, .. } = self;
         Taker {
             settings,
             store,
@@ -103,11 +107,13 @@ impl Opened<'_> {
         }
     }
 
-    /// The private keys that the parameter `identity` names, or else those of the option `backup_identity`.
-    pub async fn keys(&self, identity: &str, tools: &Tools) -> Result<Keys> {
+    /// The private keys that the parameter `identity` names, or else those of the option `backup_identity`. Without a
+    /// `world`, those are the keys that the last hook saved.
+    pub async fn keys(&self, identity: &str, world: Option<&World>, tools: &Tools) -> Result<Keys> {
         let given = match KeyPlace::parse(&expanded(identity)).map_err(Error::msg).context("identity")? {
             None => {
-                let keys = Keys::load(self.settings.keys_for_action().as_ref());
+                let of_option = world.and_then(secret_keys).or_else(|| self.settings.keys_for_action());
+                let keys = Keys::load(of_option.as_ref());
                 // Unreadable keys are no error here: backups that are not encrypted open without them.
                 if let Err(error) = &keys {
                     tools.progress(&format!("backup_identity: {error:#}")).await;
@@ -115,16 +121,12 @@ impl Opened<'_> {
                 return Ok(keys.unwrap_or_default());
             }
             Some(KeyPlace::File(path)) => PrivateKeys::File(path),
-            Some(KeyPlace::Secret(id)) => {
-                let content = tools.secret_get(&id).await.map_err(Error::new);
-                let content = content.and_then(|content| content.context("there is no such secret"));
-                PrivateKeys::of_secret(&content.with_context(|| {
-                    format!(
-                        "identity: cannot read {id}; give this application access to the secret with juju \
-                         grant-secret"
-                    )
-                })?)
-            }
+            Some(KeyPlace::Secret(id)) => match SecretContent::of(tools.secret_get(&id).await).0 {
+                Ok(content) => PrivateKeys::of_secret(&content),
+                Err(why) => {
+                    bail!("identity: cannot read {id} ({why}): {}", why.remedy(&id, self.unit.application()))
+                }
+            },
         };
         Keys::load(Some(&given)).context("identity")
     }
@@ -155,17 +157,18 @@ pub(crate) struct Verify {
 }
 
 pub(super) async fn verify(
-    host: &Host,
+    observed: &Observed,
     unit: &UnitName,
     parameters: &Verify,
     tools: &Tools,
 ) -> Result<Report> {
+    let host = observed.host()?;
     check_era(host)?;
     let opened = Opened::of(host, unit)?;
     let scratch_dir = scratch_dir()?;
     let progress = Progress::default();
     let chosen = backup_id(&parameters.backup_id)?;
-    let keys = opened.keys(&parameters.identity, tools).await?;
+    let keys = opened.keys(&parameters.identity, observed.world().ok(), tools).await?;
     let client = opened.client().await?;
     let rebuild = Rebuild {
         store: &opened.store,

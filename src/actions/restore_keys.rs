@@ -218,7 +218,7 @@ impl Backend for Unit<'_> {
         let goes_on_from_plan = |history: &History<'_>| history.has(plan.timeline, plan.revision);
         let history = history::all(source).into_iter().find(goes_on_from_plan);
         let segments = history.map(|history| log_range::around(&history, after, last)).unwrap_or_default();
-        let keys = &self.stored_state.keys(self.opened, self.tools).await?;
+        let keys = &self.stored_state.keys(self.opened, self.world, self.tools).await?;
         let reader = Reader {
             store: &self.opened.store,
             keys,

@@ -95,7 +95,9 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     let mut peers = match peers {
         // Juju 4 deletes the relation of an application's last unit at once if that unit is blocked, and goes on
         // listing it.
-        Err(error) if event.is_leaving() && error.downcast_ref().is_some_and(ToolError::is_not_found) => {
+        Err(error)
+            if event.is_leaving() && error.downcast_ref().is_some_and(ToolError::may_mean_ended_relation) =>
+        {
             Peers::default()
         }
         read => read?,

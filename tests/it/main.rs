@@ -82,6 +82,8 @@ mod surroundings;
 mod taking_over;
 #[cfg(target_arch = "x86_64")]
 mod terraform;
+#[cfg(target_arch = "x86_64")]
+mod unannounced;
 mod unreadable;
 mod upgrading;
 mod users;

@@ -80,7 +80,7 @@ pub use kept::{Kept, KeptCopy};
 pub use port_trust::{CaDraft, Identity, PortTrust, PortTrustChange, PortTrustRecord};
 pub use reading::Reading;
 pub use room::Room;
-pub use secret::SecretContent;
+pub use secret::{SecretContent, SecretError};
 pub use service::{Lifetime, Service};
 pub use snapd::{SnapdSays, Unready};
 pub use source::Source;

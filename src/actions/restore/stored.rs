@@ -232,7 +232,7 @@ impl StoredState {
     ) -> Result<Provenance> {
         let opened = Opened::of(&world.host, &world.unit)?;
         let version = &installed(world)?;
-        let keys = &opened.keys(&self.identity, tools).await?;
+        let keys = &self.keys(&opened, world, tools).await?;
         let programs = &host::etcd_programs();
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
         let target = self.target()?;
@@ -258,7 +258,7 @@ impl StoredState {
         let opened = Opened::of(&world.host, &world.unit)?;
         let version = &installed(world)?;
         let progress = opened.store.progress();
-        let keys = &opened.keys(&self.identity, tools).await?;
+        let keys = &self.keys(&opened, world, tools).await?;
         let programs = &host::etcd_programs();
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
         let target = self.target()?;
@@ -399,7 +399,7 @@ async fn living(
     depth: Depth,
     world: &World,
 ) -> Result<Option<Living>> {
-    let Opened { settings, store } = opened;
+    let Opened { settings, store, .. } = opened;
     let Some(own) = world.own_status().filter(|_| source.name == settings.source) else { return Ok(None) };
     let confirmed = async {
         let client = opened.client().await?;

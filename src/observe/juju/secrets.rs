@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use etcd_charm_ports::juju::{Context, Tools};
 use etcd_charm_rules::options::{KeyPlace, Options};
 use etcd_charm_rules::relations::{Endpoint, etcd_client, object_storage};
-use etcd_charm_rules::world::{Leadership, Reading, Related, SecretContent};
+use etcd_charm_rules::world::{Leadership, Related, SecretContent};
 
 pub(super) async fn read(
     context: &Context,
@@ -42,9 +42,5 @@ pub(super) async fn read(
 pub(super) async fn content(context: &Context, id: &str, tools: &Tools) -> SecretContent {
     let is_action = context.action_name.is_some();
     let answer = if is_action { tools.secret_get(id).await } else { tools.secret_refresh(id).await };
-    SecretContent(match answer {
-        Ok(Some(content)) => Reading::Known(content),
-        Ok(None) => Reading::Unknown("there is no such secret".to_owned()),
-        Err(error) => Reading::Unknown(error.reason()),
-    })
+    SecretContent::of(answer)
 }

@@ -53,7 +53,7 @@ async fn only_a_hook_tracks_the_new_revision_of_a_secret() {
     for (context, flag) in [(context(), "--refresh"), (action, "--peek")] {
         let fake = FakeTools::new().tool("secret-get", r#"echo '{"key":"new"}'"#);
         let content = secrets::content(&context, id, &fake.tools()).await;
-        assert_eq!(content.0.known().unwrap()["key"], "new");
+        assert_eq!(content.0.unwrap()["key"], "new");
         assert_eq!(fake.calls(), [format!("secret-get|--format=json|{id}|{flag}")]);
     }
 }

@@ -84,9 +84,19 @@ impl std::error::Error for ToolError {
 }
 
 impl ToolError {
-    /// Juju does not let this unit see it; 3.6 also says so for a relation that has just ended.
+    /// Juju does not let this unit see it. Juju 4 uses other words for a secret.
     pub fn is_permission_denied(&self) -> bool {
-        self.says("permission denied")
+        self.says("permission denied") || self.says("is not allowed to read this secret")
+    }
+
+    /// Juju gives either of these errors for a relation that has ended during the hook.
+    pub fn may_mean_ended_relation(&self) -> bool {
+        self.is_not_found() || self.is_permission_denied()
+    }
+
+    /// An argument, such as the ID of a secret, does not have the form that Juju requires.
+    pub fn is_not_valid(&self) -> bool {
+        self.says("not valid")
     }
 
     /// The relation, the unit's data or the secret does not exist, or not any more.

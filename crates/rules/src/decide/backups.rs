@@ -29,7 +29,7 @@ use crate::relations::{Changes, Endpoint};
 use crate::state::recovery::Recovery;
 use crate::step::{Step, StepKind};
 use crate::world::backups::{Location, PrivateKeys, Settings, WAITING_S};
-use crate::world::{Host, Reading, Related, World, recoveries};
+use crate::world::{Host, Reading, Related, SecretError, World, recoveries};
 
 /// Why the service's settings cannot be known now.
 enum Unsettled {
@@ -181,9 +181,7 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
     let agreed = &w.peers.cluster;
     let keys = match &options.identity {
         // A key that cannot be read must neither keep the service from taking backups, nor cost it the one it has.
-        Some(KeyPlace::Secret(id)) => {
-            secret(w, id).ok().map(PrivateKeys::of_secret).or_else(|| given_keys(w))
-        }
+        Some(KeyPlace::Secret(_)) => secret_keys(w).or_else(|| given_keys(w)),
         Some(KeyPlace::File(_)) | None => None,
     };
     let settings = Settings {
@@ -219,6 +217,13 @@ fn certificates_digest(w: &World) -> String {
     hex(sha256(format!("{server}{member}")))
 }
 
+/// The private keys in the secret that `backup_identity` names, if this run could read it. The service may not have
+/// them yet, because Juju runs no hook after `grant-secret`.
+pub fn secret_keys(w: &World) -> Option<PrivateKeys> {
+    let KeyPlace::Secret(id) = w.options.as_ref().ok()?.backups.identity.as_ref()? else { return None };
+    secret(w, id).ok().map(PrivateKeys::of_secret)
+}
+
 /// The private keys from a Juju secret that the service has in its current settings.
 fn given_keys(w: &World) -> Option<PrivateKeys> {
     let settings = w.host.daemons.backups.as_ref()?.settings.as_ref()?;
@@ -231,7 +236,8 @@ fn missing_key(w: &World) -> Option<BackupTrouble> {
     match w.options.as_ref().ok()?.backups.identity.as_ref()? {
         KeyPlace::Secret(id) => {
             let why = secret(w, id).err()?;
-            Some(BackupTrouble::NoKey { id: id.clone(), why, application: w.unit.application().to_owned() })
+            let remedy = why.remedy(id, w.unit.application());
+            Some(BackupTrouble::NoKey { why: why.to_string(), remedy })
         }
         KeyPlace::File(_) => {
             let why = service.settings.as_ref()?.key_file.as_ref()?.error.clone()?;
@@ -276,7 +282,8 @@ fn offered(w: &World, provider: &Related, kind: StoreKind) -> Result<Location, S
         Reading::Known(bag) => bag,
         Reading::Unknown(why) => return Err(format!("its databag cannot be read: {why}")),
     };
-    let keys = secret_id(bag).map_or(Ok(bag), |id| secret(w, id))?;
+    let keys = secret_id(bag).map_or(Ok(bag), |id| secret(w, id));
+    let keys = keys.map_err(|why| format!("the secret cannot be read ({why})"))?;
     let wished = wished_name(w);
     let location = match kind {
         StoreKind::S3 => Bucket::read(bag, keys, &wished).map(Box::new).map(Location::Bucket),
@@ -285,12 +292,11 @@ fn offered(w: &World, provider: &Related, kind: StoreKind) -> Result<Location, S
     location.map_err(|why| why.to_string())
 }
 
-fn secret<'a>(w: &'a World, id: &str) -> Result<&'a Databag, String> {
-    let read = w.secrets.get(id);
-    let why = read
-        .and_then(|secret| secret.0.why_unknown())
-        .unwrap_or("the secret has not been requested from Juju");
-    read.and_then(|secret| secret.0.known()).ok_or_else(|| format!("the secret cannot be read ({why})"))
+fn secret<'a>(w: &'a World, id: &str) -> Result<&'a Databag, SecretError> {
+    match w.secrets.get(id) {
+        Some(secret) => secret.0.as_ref().map_err(SecretError::clone),
+        None => Err(SecretError::Other("the secret has not been requested from Juju".to_owned())),
+    }
 }
 
 #[cfg(test)]
@@ -315,7 +321,7 @@ mod tests {
         let provider =
             Related { endpoint: Endpoint::S3, said_by_application, ..consumer("s3-credentials:9") };
         w.related.push(Related { application: "s3".into(), ..provider });
-        let keys = Reading::Known(bag(&[("access-key", "name"), ("secret-key", "hidden")]));
+        let keys = Ok(bag(&[("access-key", "name"), ("secret-key", "hidden")]));
         w.juju.secrets.insert("secret:a".into(), SecretContent(keys));
         w
     }
@@ -399,8 +405,20 @@ mod tests {
         w.juju.options.as_mut().unwrap().backups.identity = Some(KeyPlace::Secret("secret:k".into()));
         let settings = w.host.daemons.backups.as_mut().unwrap().settings.as_mut().unwrap();
         settings.keys = Some(PrivateKeys::of_secret(&bag(&[("key", "AGE")])));
-        assert_eq!(sync_service(&w), None);
-        assert!(note(&w).unwrap().to_string().contains("juju grant-secret secret:k"));
+        for (error, remedy) in [
+            (SecretError::NotGranted, "(permission denied): juju grant-secret secret:k etcd"),
+            (SecretError::NotFound, "or add the key again with juju add-secret"),
+            (SecretError::InvalidId, "(the ID is not valid): use an ID from juju secrets"),
+            (
+                SecretError::Other("timeout".into()),
+                "(timeout): check Juju's controller and its secret backend",
+            ),
+        ] {
+            w.juju.secrets.insert("secret:k".into(), SecretContent(Err(error)));
+            assert_eq!(sync_service(&w), None);
+            let warning = note(&w).unwrap().to_string();
+            assert!(warning.ends_with(remedy), "{warning}");
+        }
     }
 
     /// Runs the rule with this content of the key file, and returns the settings that the service has afterwards.

@@ -44,12 +44,14 @@ reasons! {
         next: "check its status",
         help: "The related application has not provided a usable bucket or container. If the backup service is \
             already running, it keeps using its current store. Check that application's status and configuration.";
-    NoKey { id: String = "secret:…", why: String, application: String = "etcd" }
-        Active: "backup_identity: {why}: juju grant-secret {id} {application}",
+    NoKey { why: String = "permission denied", remedy: String = "juju grant-secret secret:… etcd" }
+        Active: "backup_identity: the secret cannot be read ({why}): {remedy}",
         short: "backup_identity cannot be read",
-        next: "grant the secret to {application}",
+        next: "check the secret and its grant",
         help: "Backups continue, but restores and restore drills (test restores) may not have the private key that \
-            decrypts the backups.";
+            decrypts the backups. If the secret does not exist, or its ID is not valid, the status says so and gives \
+            another remedy. Actions use the key as soon as it is granted, and the warning clears at the next \
+            `update-status`.";
     NoKeyFile { why: String = "the file /root/backup.key does not exist" }
         Active: "backup_identity: {why}",
         short: "backup_identity cannot be read",

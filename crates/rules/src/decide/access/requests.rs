@@ -139,10 +139,9 @@ fn verdict(w: &World, access_list: &AccessList, one: &Related, request: &AccessR
             "it has not sent a certificate in a Juju secret that belongs to this model".to_owned(),
         );
     };
-    let Some(content) = secret.0.known() else {
-        return Verdict::Unknown(
-            secret.0.why_unknown().map(|why| format!("its secret cannot be read: {why}")),
-        );
+    let content = match &secret.0 {
+        Ok(content) => content,
+        Err(why) => return Verdict::Unknown(Some(format!("its secret cannot be read: {why}"))),
     };
     let Some(leaf) = content.get(etcd_client::CERTIFICATE).and_then(|pem| Certificate::leaf(pem)) else {
         return Verdict::Refused("its secret has no certificate".to_owned());

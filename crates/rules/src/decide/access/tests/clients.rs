@@ -200,7 +200,7 @@ fn members_restart_only_when_a_client_loses_keys() {
 
 /// The consumer on `etcd-client` says this, and the leader's hook ends. Returns why it is not served.
 fn ask(w: &mut World, said: &[(&str, &str)], pem: &str) -> String {
-    w.secrets.insert("secret:a".into(), SecretContent(Reading::Known(bag(&[("mtls-cert", pem)]))));
+    w.secrets.insert("secret:a".into(), SecretContent(Ok(bag(&[("mtls-cert", pem)]))));
     let said = bag(&[said, &[("secret-mtls", "secret:a")]].concat());
     w.related.truncate(1);
     w.related.push(Related { said_by_application: Reading::Known(said), ..consumer("etcd-client:9") });

@@ -94,7 +94,7 @@ impl Client {
                 .unread
                 .push(Unread { relation: relation.clone(), why: "permission denied".into() });
         }
-        let secret = Reading::Known([("mtls-cert".to_owned(), self.said.1.clone())].into());
+        let secret = Ok([("mtls-cert".to_owned(), self.said.1.clone())].into());
         w.juju.secrets.insert(format!("secret:{}", self.name), SecretContent(secret));
         w.juju.related.push(Related {
             application: self.name.clone(),

@@ -32,7 +32,7 @@ use crate::world::consistency::StartupCheck;
 use crate::world::key_file::{KeyFile, KeyFileContent};
 use crate::world::{
     ConfigFile, Data, Deleted, KeptCopy, Lifetime, Membership, OwnServer, Peer, Peers, Place, Reading,
-    SecretContent, ServerCaReply, Service, Source, TrackedChannel, Unread, Unready, World,
+    SecretContent, SecretError, ServerCaReply, Service, Source, TrackedChannel, Unread, Unready, World,
 };
 
 #[derive(Clone, Copy)]
@@ -81,9 +81,7 @@ pub(super) const TOLD: [Twist; 47] = [
         if let Ok(options) = &mut w.juju.options {
             options.backups.directory = BackupDirectory::Path("/srv/backups".into());
             options.backups.identity = Some(KeyPlace::Secret("secret:a".into()));
-            w.juju
-                .secrets
-                .insert("secret:a".into(), SecretContent(Reading::Unknown("permission denied".into())));
+            w.juju.secrets.insert("secret:a".into(), SecretContent(Err(SecretError::NotGranted)));
         }
     }),
     twist("backups go to a directory, and their key file is missing", |w| {
