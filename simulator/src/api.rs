@@ -46,7 +46,7 @@ pub enum Request {
     /// Sets options from text (parsed by the option's declared type) and resets others to their defaults.
     ConfigSet { application: String, set: BTreeMap<String, String>, reset: Vec<String> },
     /// Queues an action on each unit (`application/leader` is allowed); `Done` carries `{"operation": ID,
-    /// "tasks": {unit: id}}`, with the units' real names.
+    /// "tasks": {unit: id}, "unscheduled": [error, ..]}`, with the units' real names and an error for each unknown one.
     Run { units: Vec<String>, action: String, parameters: serde_json::Map<String, serde_json::Value> },
     /// Follows a task until it has ended: `Log` lines (from action-log), then `Done` with the [`Task`].
     /// `Failed` if it takes longer than `timeout_ms`.

@@ -27,7 +27,7 @@ mod words;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 
 use crate::api::Request;
@@ -162,7 +162,7 @@ Examples:
     Status(status::StatusCommand),
     /// Show a unit with the data that it reads from its relations
     ShowUnit(status::ShowUnit),
-    /// Wait until an application or a unit is in a given state
+    /// Wait until an application or a unit is in a given state (not in Juju 4)
     WaitFor(wait::WaitFor),
     /// Show the log of the model
     DebugLog(logs::DebugLog),
@@ -201,14 +201,15 @@ struct Ends {
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
+    let arguments = words::join_wait(std::env::args_os().collect());
     let cli = match help::command(Cli::command())
-        .try_get_matches_from(words::join_wait(std::env::args_os().collect()))
+        .try_get_matches_from(&arguments)
         .and_then(|m| clap::FromArgMatches::from_arg_matches(&m))
     {
         Ok(cli) => cli,
         Err(error) => return usage(&error),
     };
-    match run(cli) {
+    match run(cli, words::command_name(&arguments).unwrap_or_default()) {
         Ok(code) => ExitCode::from(code),
         Err(error) if is_closed_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
@@ -235,8 +236,12 @@ fn is_closed_pipe(error: &anyhow::Error) -> bool {
     error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)
 }
 
-fn run(cli: Cli) -> Result<u8> {
+fn run(cli: Cli, command_name: &str) -> Result<u8> {
     let model = Model::new(home(), &cli.model, cli.juju_version)?;
+    // Without a model, the command itself reports that none exists.
+    if model.version().is_ok_and(|version| version.has_dropped_command(command_name)) {
+        bail!("juju: {command_name:?} is not a juju command. See \"juju --help\".");
+    }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -255,7 +255,7 @@ mod tests {
             workload_status: StatusInfo { current: "active".into(), ..StatusInfo::default() },
             juju_status: StatusInfo {
                 current: "idle".into(),
-                version: "3.6.26".into(),
+                version: "3.6.31".into(),
                 ..StatusInfo::default()
             },
             leader: true,
@@ -268,7 +268,7 @@ mod tests {
             serde_json::to_value(unit).unwrap(),
             json!({
                 "workload-status": {"current": "active"},
-                "juju-status": {"current": "idle", "version": "3.6.26"},
+                "juju-status": {"current": "idle", "version": "3.6.31"},
                 "leader": true, "machine": "0", "open-ports": ["2379/tcp"], "public-address": "10.0.0.2"
             })
         );

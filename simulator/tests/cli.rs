@@ -69,7 +69,7 @@ fn each_command_explains_itself_with_an_example() {
 }
 
 #[test]
-fn command_names_of_other_juju_versions_are_accepted() {
+fn command_names_of_other_juju_versions_have_help() {
     for (alias, name) in [
         ("add-relation", "integrate"),
         ("relate", "integrate"),

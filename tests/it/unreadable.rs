@@ -7,7 +7,6 @@ use crate::{NEWEST, on_kinds};
 on_kinds!(a_relation_that_cannot_be_read_delays_nothing_else: NEWEST; PRESENT);
 
 fn a_relation_that_cannot_be_read_delays_nothing_else(kind: Kind) {
-    let words = if kind.juju == NEWEST.juju { "relation not found" } else { "permission denied" };
     let model = Model::with_cluster(kind, 1);
     model.deploy_consumer("consumer");
     model.deploy_consumer("lost");
@@ -28,7 +27,7 @@ fn a_relation_that_cannot_be_read_delays_nothing_else(kind: Kind) {
     assert!(told.starts_with("active Healthy with 1 known peer ("), "{told}");
     for (relation, number) in [&lost, &authority].map(|one| (one, one.rsplit(':').next().unwrap())) {
         let named = format!(
-            "relation {relation} cannot be read: {words}; if its other side is gone: juju remove-relation {number} --force"
+            "relation {relation} cannot be read: permission denied; if its other side is gone: juju remove-relation {number} --force"
         );
         assert!(told.contains(&named), "{told}");
     }

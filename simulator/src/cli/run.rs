@@ -1,10 +1,12 @@
 //! `run`: runs actions on units, and shows their log while they run and their results at the end.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::configuration::read_file;
@@ -20,7 +22,7 @@ use crate::{tools, yaml};
 #[command(after_help = "\
 APPLICATION/leader means the current leader. Parameter values are parsed as YAML; a.b=1 sets a nested value.
 The exit status is 1 if an action's program exited with a status other than 0. If an action only reports a
-failure (action-fail), that is printed and the exit status is 0, as with Juju.
+failure (action-fail), or if a unit does not exist, that is printed and the exit status is 0, as with Juju.
 
 Examples:
   juju-sim run etcd/leader health
@@ -72,6 +74,16 @@ impl Call {
     }
 }
 
+/// The controller's answer to `run`.
+#[derive(Deserialize)]
+struct Scheduled {
+    operation: String,
+    /// Task IDs by unit.
+    tasks: BTreeMap<String, String>,
+    /// An error for each unit that got no task.
+    unscheduled: Vec<String>,
+}
+
 /// Parameters from `a.b=value` texts, which take precedence over those in a file.
 fn parameters(file: Option<&str>, texts: &[String], as_text: bool) -> Result<Map<String, Value>> {
     let mut all: Map<String, Value> = match file {
@@ -108,23 +120,27 @@ impl Run {
         let file = self.params.as_deref().map(read_file).transpose()?;
         let parameters = parameters(file.as_deref(), &call.parameters, self.string_args)?;
         let answer = model.ask(Request::Run { units: call.units, action: call.action, parameters }).await?;
-        let tasks: Vec<(String, String)> = answer
-            .get("tasks")
-            .and_then(Value::as_object)
-            .into_iter()
-            .flatten()
-            .map(|(unit, id)| (unit.clone(), plain(id)))
-            .collect();
-        let operation = answer.get("operation").map(plain).unwrap_or_default();
+        let Scheduled { operation, tasks, unscheduled } =
+            serde_json::from_value(answer).context("cannot parse the operation")?;
+        if tasks.is_empty() {
+            // Juju exits with 0 although nothing has run.
+            return remark(&format!(
+                "Operation {operation} failed to schedule any tasks:\n{}",
+                unscheduled.join("\n")
+            ));
+        }
         let plural = if tasks.len() == 1 { "task" } else { "tasks" };
         remark(&format!("Running operation {operation} with {} {plural}", tasks.len()))?;
         for (unit, id) in &tasks {
             remark(&format!("  - task {id} on unit-{}", unit.replace('/', "-")))?;
         }
         remark("")?;
+        if !unscheduled.is_empty() {
+            remark(&format!("Some actions could not be scheduled:\n{}\n", unscheduled.join("\n")))?;
+        }
         if self.background {
             remark(&format!("Check operation status with 'juju-sim show-operation {operation}'"))?;
-            for (_, id) in &tasks {
+            for id in tasks.values() {
                 remark(&format!("Check task status with 'juju-sim show-task {id}'"))?;
             }
             return Ok(());
@@ -136,7 +152,7 @@ impl Run {
 }
 
 /// Waits for each task in turn, with one common time limit, and shows what the actions log.
-async fn wait(model: &Model, tasks: &[(String, String)], limit_ms: u64) -> Result<Vec<Task>> {
+async fn wait(model: &Model, tasks: &BTreeMap<String, String>, limit_ms: u64) -> Result<Vec<Task>> {
     let began = Instant::now();
     let mut ended = Vec::new();
     for (unit, id) in tasks {

@@ -239,7 +239,7 @@ mod tests {
     fn example() -> Status {
         serde_json::from_value(json!({
             "model": {"name": "default", "type": "iaas", "controller": "juju-sim", "cloud": "localhost",
-                "region": "localhost", "version": "3.6.26", "model-status": {"current": "available"}, "sla": "unsupported"},
+                "region": "localhost", "version": "3.6.31", "model-status": {"current": "available"}, "sla": "unsupported"},
             "machines": {"0": {"juju-status": {"current": "started"}, "hostname": "h", "dns-name": "10.213.0.2",
                 "ip-addresses": ["10.213.0.2"], "instance-id": "juju-sim-0", "machine-status": {"current": "running",
                 "message": "Running"}, "base": {"name": "ubuntu", "channel": "22.04"}}},
@@ -266,7 +266,7 @@ mod tests {
         let text = render(&example(), Sections { relations: true, storage: true }, false);
         let expected = "\
 Model    Controller  Cloud/Region         Version  SLA          Timestamp
-default  juju-sim    localhost/localhost  3.6.26   unsupported  15:04:05Z
+default  juju-sim    localhost/localhost  3.6.31   unsupported  15:04:05Z
 
 App   Version  Status  Scale  Charm  Channel  Rev  Exposed  Message
 etcd  3.4.36   active      2  etcd              0  no       Healthy

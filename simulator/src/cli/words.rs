@@ -44,16 +44,19 @@ pub fn existing(path: &Path) -> Result<PathBuf> {
     std::fs::canonicalize(path).with_context(|| format!("cannot open {:?}", path.display().to_string()))
 }
 
+/// The command's name as it was typed. The parser reports only the main name of an alias.
+pub fn command_name(words: &[OsString]) -> Option<&str> {
+    let takes_value = |word: &OsString| ["-m", "--model", "--juju-version"].iter().any(|flag| word == flag);
+    let is_command =
+        |pair: &&[OsString]| !pair[1].as_encoded_bytes().starts_with(b"-") && !takes_value(&pair[0]);
+    words.windows(2).find(is_command)?[1].to_str()
+}
+
 /// Turns `--wait 60s` into `--wait=60s` for the commands whose `--wait` may also stand alone, as in Juju 2.9.
 /// Only the word after it tells the two forms apart, which the parser cannot do.
 pub fn join_wait(mut words: Vec<OsString>) -> Vec<OsString> {
-    let is_one_of = |word: &OsString, names: &[&str]| names.iter().any(|name| word == name);
-    let is_command = |pair: &&[OsString]| {
-        !pair[1].as_encoded_bytes().starts_with(b"-")
-            && !is_one_of(&pair[0], &["-m", "--model", "--juju-version"])
-    };
-    let commands = ["run", "run-action", "show-task", "show-action-output"];
-    let applies = words.windows(2).find(is_command).is_some_and(|pair| is_one_of(&pair[1], &commands));
+    let applies =
+        matches!(command_name(&words), Some("run" | "run-action" | "show-task" | "show-action-output"));
     let is_wait =
         |pair: &[OsString]| pair[0] == "--wait" && pair[1].to_str().and_then(parse_duration_ms).is_some();
     if let Some(at) = words.windows(2).position(is_wait).filter(|_| applies) {

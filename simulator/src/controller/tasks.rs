@@ -22,8 +22,15 @@ pub fn run(
 ) -> Result<Value, String> {
     // Juju's clients tell a wrong name from other errors by this suffix.
     let not_found = |error: String| format!("{error} (not found)");
-    let units = names.iter().map(|name| real_name(engine, name).map_err(not_found));
-    let units = units.collect::<Result<Vec<_>, _>>()?;
+    let mut units = Vec::new();
+    let mut unscheduled = Vec::new();
+    for name in names {
+        match real_name(engine, name) {
+            Ok(unit) => units.push(unit),
+            Err(error) if name.ends_with("/leader") => return Err(not_found(error)),
+            Err(error) => unscheduled.push(error),
+        }
+    }
     engine.store.try_update(|model| {
         for unit in &units {
             let charm = model.application(unit).map(|application| &application.charm);
@@ -37,7 +44,7 @@ pub fn run(
             .iter()
             .map(|unit| (unit.clone(), enqueue(model, operation, unit, action, &parameters)))
             .collect();
-        Ok(json!({"operation": operation.to_string(), "tasks": tasks}))
+        Ok(json!({"operation": operation.to_string(), "tasks": tasks, "unscheduled": unscheduled}))
     })
 }
 

@@ -65,7 +65,7 @@ pub struct Lease {
 /// The storage that each unit of an application gets under one storage name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageDirective {
-    /// `loop`, `rootfs`, …; only displayed.
+    /// `loop`, `rootfs`, …; every pool provisions storage in the same way.
     pub pool: String,
     pub size_mib: u64,
     /// Instances per unit.

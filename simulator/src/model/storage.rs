@@ -17,6 +17,9 @@ use super::{Life, Model, StorageDirective, Unit};
 /// Default size of an instance, MiB.
 const SIZE_MIB_DEFAULT: u64 = 1024;
 
+/// The pools that cannot provide a block device.
+const FILESYSTEM_POOLS: [&str; 2] = ["rootfs", "tmpfs"];
+
 impl StorageDirective {
     /// Parses `[POOL][,COUNT][,SIZE]` in any order, as accepted by `--storage name=…`.
     pub fn parse(text: &str, spec: &StorageSpec) -> Result<Self, String> {
@@ -31,6 +34,9 @@ impl StorageDirective {
             } else {
                 field.clone_into(&mut directive.pool);
             }
+        }
+        if spec.kind == StorageKind::Block && FILESYSTEM_POOLS.contains(&directive.pool.as_str()) {
+            return Err(format!("{:?} provider does not support \"block\" storage", directive.pool));
         }
         spec.check_count(directive.count)?;
         if directive.size_mib < spec.minimum_size_mib {
@@ -214,5 +220,12 @@ mod tests {
         assert!(StorageDirective::parse("3", &spec).is_err());
         assert!(StorageDirective::parse("10M", &spec).is_err());
         assert_eq!(StorageDirective::default_for(&spec).count, 0);
+
+        let filesystem = StorageSpec { kind: StorageKind::Filesystem, ..spec.clone() };
+        for pool in FILESYSTEM_POOLS {
+            let refusal = StorageDirective::parse(pool, &spec).unwrap_err();
+            assert_eq!(refusal, format!("{pool:?} provider does not support \"block\" storage"));
+            assert_eq!(StorageDirective::parse(pool, &filesystem).unwrap().pool, pool);
+        }
     }
 }

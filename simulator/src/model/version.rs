@@ -1,4 +1,5 @@
-//! The imitated Juju versions, and every difference between them that the rest of the program asks about.
+//! The imitated Juju versions, and every difference between them that the rest of the program asks about. Where
+//! an earlier patch is harsher to charms than the imitated one, its behavior is kept.
 
 use std::str::FromStr;
 
@@ -20,8 +21,8 @@ impl JujuVersion {
     pub fn agent(self) -> &'static str {
         match self {
             Self::V2_9 => "2.9.52",
-            Self::V3_6 => "3.6.26",
-            Self::V4_0 => "4.0.13",
+            Self::V3_6 => "3.6.31",
+            Self::V4_0 => "4.0.18",
         }
     }
 
@@ -31,6 +32,16 @@ impl JujuVersion {
             Self::V2_9 => "2.9",
             Self::V3_6 => "3.6",
             Self::V4_0 => "4.0",
+        }
+    }
+
+    /// Whether Juju has dropped the command with this name by this version.
+    pub fn has_dropped_command(self, name: &str) -> bool {
+        match name {
+            "add-relation" | "attach" | "cancel-action" | "run-action" | "show-action-output"
+            | "show-status" | "upgrade-charm" => self > Self::V2_9,
+            "wait-for" => self == Self::V4_0,
+            _ => false,
         }
     }
 
@@ -69,7 +80,7 @@ impl JujuVersion {
         self < Self::V4_0
     }
 
-    /// The controller's message about a relation that it does not know (any more).
+    /// The controller's message when a hook has written to a relation that it does not know (any more).
     pub fn unknown_relation_text(self) -> &'static str {
         if self == Self::V4_0 { "relation not found" } else { "permission denied" }
     }
@@ -137,8 +148,8 @@ impl FromStr for JujuVersion {
     fn from_str(text: &str) -> Result<Self, String> {
         match text {
             "2.9" | "2.9.52" => Ok(Self::V2_9),
-            "3.6" | "3.6.26" | "3" => Ok(Self::V3_6),
-            "4.0" | "4.0.13" | "4" => Ok(Self::V4_0),
+            "3.6" | "3.6.31" | "3" => Ok(Self::V3_6),
+            "4.0" | "4.0.18" | "4" => Ok(Self::V4_0),
             _ => Err(format!("cannot imitate Juju {text:?}: supported versions are 2.9, 3.6 and 4.0")),
         }
     }

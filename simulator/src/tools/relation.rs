@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::agent::context::Settings;
 use crate::charm::names;
 use crate::model::agent::HookKind;
-use crate::model::{Offer, Relation, application_of, overlay};
+use crate::model::{JujuVersion, Offer, Relation, application_of, overlay};
 
 use super::format::Printed;
 use super::{Answer, Call, ToolError};
@@ -67,11 +67,11 @@ fn owner(call: &Call<'_>) -> Result<String, ToolError> {
     Err(ToolError::usage(format!("expected unit name, got application name {name:?}")))
 }
 
-/// Runs a query on the model's record of a relation.
+/// Runs a query on the model's record of a relation. Juju does not reveal that a relation has ended.
 fn with_relation<R>(call: &Call<'_>, id: u64, look: impl FnOnce(&Relation) -> R) -> Result<R, ToolError> {
     call.store.read(|model| {
         let relation = model.relations.get(&id).filter(|relation| !relation.is_hidden);
-        relation.map(look).ok_or_else(|| ToolError::failed(model.version.unknown_relation_text()))
+        relation.map(look).ok_or_else(|| ToolError::failed("permission denied"))
     })
 }
 
@@ -98,7 +98,8 @@ fn unit_bag(call: &mut Call<'_>, id: u64, unit: &str) -> Result<Settings, ToolEr
         let is_related = relation.end_of(application_of(unit)).is_some();
         (is_related, relation.key(), relation.bag(unit).map(|bag| bag.settings.clone()))
     })?;
-    if !is_related {
+    let version = call.version();
+    if !is_related && version < JujuVersion::V4_0 {
         return Err(ToolError::failed("permission denied"));
     }
     let is_member = known(call, id)?.units.contains_key(unit);
@@ -108,10 +109,11 @@ fn unit_bag(call: &mut Call<'_>, id: u64, unit: &str) -> Result<Settings, ToolEr
     if let Some(settings) = bags.get(&cache_key) {
         return Ok(settings.clone());
     }
-    let settings = found.ok_or_else(|| {
-        ToolError::failed(format!(
+    let settings = found.ok_or_else(|| match version {
+        JujuVersion::V4_0 => ToolError::failed("relation unit not found"),
+        _ => ToolError::failed(format!(
             "cannot read settings for unit {unit:?} in relation {key:?}: unit {unit:?}: settings not found"
-        ))
+        )),
     })?;
     bags.insert(cache_key, settings.clone());
     Ok(settings)
@@ -169,7 +171,7 @@ pub(super) fn ids(call: &mut Call<'_>) -> Result<Answer, ToolError> {
 }
 
 fn no_endpoint_text(call: &Call<'_>) -> &'static str {
-    if call.version() == crate::model::JujuVersion::V2_9 {
+    if call.version() == JujuVersion::V2_9 {
         "no relation name specified"
     } else {
         "no endpoint name specified"

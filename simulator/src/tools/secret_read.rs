@@ -37,8 +37,7 @@ fn find(call: &Call<'_>, id: Option<&str>, label: &str) -> Option<Secret> {
 }
 
 pub(super) fn get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
-    let uri = call.parsed.positional(0);
-    let id = uri.map(parse_id).transpose()?;
+    let id = call.parsed.positional(0).map(parse_id).transpose()?;
     let label = call.parsed.value("label").unwrap_or_default().to_owned();
     if id.is_none() && label.is_empty() {
         return Err(ToolError::usage("require either a secret URI or label"));
@@ -51,7 +50,7 @@ pub(super) fn get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
     };
     call.parsed.at_most(2)?;
     let Some(secret) = find(call, id.as_deref(), &label) else {
-        return Err(unknown_secret(call.version(), uri, &label));
+        return Err(unknown_secret(call.version(), id.as_deref(), &label));
     };
     let revision = match read_pending(call, &secret, mode) {
         Some(revision) => revision,
@@ -89,7 +88,7 @@ fn read_stored(
     let secret = model.secrets.get_mut(id).ok_or_else(|| unknown_secret(version, Some(id), label))?;
     let may_read = secret.may_be_read_by(unit);
     if !may_read && !version.tracks_refused_secret_reads() {
-        return Err(not_granted(version, unit));
+        return Err(not_granted(version, id, unit));
     }
     if mode == Mode::Refresh || !secret.consumers.contains_key(unit) {
         secret.track_latest(unit, version);
@@ -99,7 +98,7 @@ fn read_stored(
         label.clone_into(&mut consumer.label);
     }
     if !may_read {
-        return Err(not_granted(version, unit));
+        return Err(not_granted(version, id, unit));
     }
     let number = match secret.consumers.get(unit) {
         Some(consumer) if mode == Mode::Tracked => consumer.revision,
@@ -108,29 +107,40 @@ fn read_stored(
     secret.revisions.get(&number).cloned().ok_or_else(|| unknown_revision(version, id, number))
 }
 
-fn unknown_secret(version: JujuVersion, uri: Option<&str>, label: &str) -> ToolError {
-    match (version, uri) {
-        (JujuVersion::V4_0, Some(_)) => ToolError::failed("getting latest secret revision: secret not found"),
-        (JujuVersion::V4_0, None) => {
-            ToolError::failed(format!("secret URI for consumer label {label:?} not found"))
+fn unknown_secret(version: JujuVersion, id: Option<&str>, label: &str) -> ToolError {
+    ToolError::failed(match (version, id.map(uri)) {
+        (JujuVersion::V4_0, Some(uri)) => {
+            format!("getting content for secret {uri:?}: getting latest secret revision: secret not found")
         }
-        (_, Some(uri)) => not_found(&format!("secret:{}", uri.trim_start_matches("secret:"))),
-        (_, None) => ToolError::failed(format!("consumer label {label:?} not found")),
-    }
+        (JujuVersion::V4_0, None) => format!("secret URI for consumer label {label:?} not found"),
+        (_, Some(uri)) => format!("secret {uri:?} not found"),
+        (_, None) => format!("consumer label {label:?} not found"),
+    })
 }
 
 fn unknown_revision(version: JujuVersion, id: &str, number: u64) -> ToolError {
+    let uri = uri(id);
     ToolError::failed(match version {
-        JujuVersion::V4_0 => format!("secret value ref for \"secret:{id}\" revision {number} not found"),
+        JujuVersion::V4_0 => {
+            format!(
+                "getting content for secret {uri:?}: secret value ref for {uri:?} revision {number} not found"
+            )
+        }
         _ => format!("secret revision \"{id}/{number}\" not found"),
     })
 }
 
-fn not_granted(version: JujuVersion, unit: &str) -> ToolError {
-    match version {
-        JujuVersion::V4_0 => ToolError::failed(format!("{unit:?} is not allowed to read this secret")),
-        _ => ToolError::failed("permission denied"),
-    }
+fn not_granted(version: JujuVersion, id: &str, unit: &str) -> ToolError {
+    ToolError::failed(match version {
+        JujuVersion::V4_0 => {
+            format!("cannot read secret {:?}: {unit:?} is not allowed to read this secret", uri(id))
+        }
+        _ => "permission denied".to_owned(),
+    })
+}
+
+fn uri(id: &str) -> String {
+    format!("secret:{id}")
 }
 
 fn print(revision: &SecretRevision, key: Option<&str>) -> Result<Answer, ToolError> {

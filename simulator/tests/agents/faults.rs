@@ -210,7 +210,8 @@ fn a_new_address_triggers_config_changed_and_reaches_the_databags() {
 
 #[test]
 fn a_hidden_relation_is_listed_but_neither_read_nor_written() {
-    for (version, words) in [("3.6", "permission denied"), ("4.0", "relation not found")] {
+    let words = "permission denied";
+    for version in ["3.6", "4.0"] {
         let lab = Lab::new(version);
         lab.deploy("web", "2", &[]);
         lab.exec("web/1", "relation-set -r 0 a=1");

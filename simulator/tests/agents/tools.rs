@@ -93,6 +93,28 @@ fn tools_databags_and_results_depend_on_the_juju_version() {
 }
 
 #[test]
+fn the_command_names_of_juju_2_9_work_only_in_its_models() {
+    for (version, code) in [("2.9", 0), ("3.6", 1)] {
+        let lab = Lab::new(version);
+        lab.deploy("web", "1", &[]);
+        lab.deploy("reader", "1", &[]);
+        assert_eq!(lab.run(&["add-relation", "web:site", "reader:feed"]).0, code, "{version}");
+        assert_eq!(lab.run(&["run-action", "web/0", "act"]).0, code, "{version}");
+    }
+}
+
+#[test]
+fn an_action_runs_on_the_units_that_exist() {
+    let lab = Lab::new("3.6");
+    lab.deploy("web", "1", &[]);
+    lab.hooks("web/0");
+    let (code, _, stderr) = lab.run(&["run", "web/9", "web/0", "act"]);
+    assert_eq!(code, 0, "{stderr}");
+    assert!(stderr.contains("Some actions could not be scheduled"), "{stderr}");
+    assert_eq!(lab.hooks("web/0"), ["actions/act"]);
+}
+
+#[test]
 fn actions_report_results_and_failure_messages() {
     let lab = Lab::new("3.6");
     lab.deploy("web", "1", &[]);
