@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn ids_and_keys_follow_jujus_rules() {
-        let id = "0123456789abcdefghij";
+        let id = "0123456789abcdefghi0";
         for text in [id.to_owned(), format!("secret:{id}"), format!("secret://some-model/{id}")] {
             assert_eq!(parse_id(&text).unwrap(), id);
         }

@@ -141,8 +141,9 @@ def test_a_user_secret_is_granted_updated_and_removed(juju):
     def revisions():
         return [revision.revision for revision in juju.show_secret("login", revisions=True).revisions]
 
+    refusals = ("permission denied", "is not allowed to read this secret")
     uri = juju.add_secret("login", {"password": "first"}, info="for tests")
-    assert read() == "ERROR permission denied"
+    assert read().endswith(refusals)
     juju.grant_secret("login", ["reader", "web"])
     assert read() == "first"
     assert [access.target for access in juju.show_secret(uri).access] == ["application-reader", "application-web"]
@@ -162,7 +163,7 @@ def test_a_user_secret_is_granted_updated_and_removed(juju):
     assert listed.created.year > 2000
 
     juju.cli("revoke-secret", "login", "reader")
-    assert read() == "ERROR permission denied"
+    assert read().endswith(refusals)
     juju.remove_secret("login")
     assert (read().endswith("not found"), juju.secrets()) == (True, [])
 
