@@ -154,6 +154,13 @@ def test_a_new_port_reaches_members_and_client(juju, client):
     client.check(3, "configured")
 
 
+def test_a_reset_option_takes_effect_by_the_next_update_status(juju: jubilant.Juju, client: Client) -> None:
+    """Juju 4.0 runs no hook for the reset itself."""
+    juju.config("etcd", reset="port")
+    wait_healthy(juju, 3, lambda _: all(url.endswith(":2379") for url in client.endpoints()))
+    client.check(3, "reset")
+
+
 def test_a_restore_returns_to_the_snapshot(juju, client, tmp_path):
     unit = leader(juju)
     saved = juju.run(unit, "snapshot", wait=300).results["snapshot"]
