@@ -98,11 +98,14 @@ async fn run_to_end(
     };
     agent.plan_update_status();
     agent.prepare().await?;
-    let server = server::listen(Arc::clone(&agent.engine), Arc::clone(&agent.runtime), &agent.directory())?;
+    let _server = server::listen(&agent.engine, &agent.runtime, &agent.directory())?;
     agent.recover();
-    let result = agent.turn_until_gone().await;
-    server.abort();
-    result
+    let runtime = Arc::clone(&agent.runtime);
+    tokio::select! {
+        result = agent.turn_until_gone() => result,
+        // The next agent kills what this one was running.
+        () = runtime.restart.notified() => Ok(()),
+    }
 }
 
 impl Agent {
@@ -181,6 +184,10 @@ impl Agent {
             AgentRequest::Exec { command, timeout, reply } => {
                 let outcome = self.exec(&command, timeout).await;
                 // Whoever asked may be gone.
+                let _ = reply.send(outcome);
+            }
+            AgentRequest::LocalExec { request, reply } => {
+                let outcome = self.local_exec(&request).await;
                 let _ = reply.send(outcome);
             }
             AgentRequest::UpdateStatus(reply) => {

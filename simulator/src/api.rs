@@ -260,7 +260,9 @@ pub enum Lab {
     SpareHooks { unit: String },
     /// SIGKILL the hook or action that a unit is running
     KillRunning { unit: String },
-    /// Show which hook tools each hook and action has called so far, as JSON
+    /// Restart a unit's agent, which kills the hook, action or command that it is running
+    RestartAgent { unit: String },
+    /// Show which hook tools each hook, action and command has called so far, as JSON
     Calls {
         #[arg(value_name = "UNIT|APPLICATION")]
         subject: String,

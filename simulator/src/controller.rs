@@ -51,6 +51,8 @@ pub struct Options {
     pub juju_version: JujuVersion,
     /// The network of a new model.
     pub network: Network,
+    /// Whether the agents of a new model refuse `juju-exec` on their machines.
+    pub refuses_local_exec: bool,
     pub machines: Machines,
     /// The program that hook tools are links to: juju-sim itself.
     pub tool_program: PathBuf,
@@ -109,8 +111,10 @@ async fn serve(directory: &Path, name: &str, options: Options) -> Result<Destruc
         bail!("cannot serve model {name:?}: another controller already does");
     };
     let state = directory.join("state.json");
-    let model =
-        Store::load(&state)?.unwrap_or_else(|| Model::new(name, options.juju_version, options.network));
+    let model = Store::load(&state)?.unwrap_or_else(|| Model {
+        refuses_local_exec: options.refuses_local_exec,
+        ..Model::new(name, options.juju_version, options.network)
+    });
     let store = Store::new(model, state)?;
     let log = Log::open(directory.join("log.jsonl"))?;
     let engine =

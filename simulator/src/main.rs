@@ -17,6 +17,9 @@ fn main() -> ExitCode {
         "snap" => return standin::snap::main(),
         "systemctl" => return standin::systemctl::main(),
         "journalctl" => return standin::journalctl::main(),
+        name if tools::local_exec::NAMES.contains(&name) => {
+            return tools::local_exec::main(name, &words[1..]);
+        }
         tool if tools::NAMES.contains(&tool) => return tools::client::main(tool),
         _ => {}
     }

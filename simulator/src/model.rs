@@ -59,6 +59,9 @@ pub struct Model {
     /// The units whose new storage does not arrive (`lab stall-storage`).
     #[serde(default)]
     pub stalled_storage: BTreeSet<String>,
+    /// The agents refuse `juju-exec` on their machines, as if they were stopped (`JUJU_SIM_LOCAL_EXEC=off`).
+    #[serde(default)]
+    pub refuses_local_exec: bool,
     /// Secrets by id (20 characters, without `secret:`).
     pub secrets: BTreeMap<String, Secret>,
     pub tasks: BTreeMap<u64, TaskRecord>,

@@ -13,6 +13,7 @@ mod error;
 mod flags;
 pub(crate) mod format;
 mod keyvalue;
+pub mod local_exec;
 mod machine;
 mod network;
 mod ports;

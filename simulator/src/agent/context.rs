@@ -158,6 +158,8 @@ pub struct Context {
     /// The hook; `None` for actions and `exec`.
     pub hook: Option<Hook>,
     pub action: Option<ActionContext>,
+    /// It runs a command of the machine's own `juju-exec`.
+    pub is_local_exec: bool,
     /// Relations by id, with the units that the agent has announced.
     pub relations: BTreeMap<u64, Offer>,
     /// Process id of the program on the host, once it runs.
@@ -239,6 +241,7 @@ impl Context {
         match (&self.hook, &self.action) {
             (Some(hook), _) => hook.name(),
             (None, Some(action)) => format!("actions/{}", action.name),
+            (None, None) if self.is_local_exec => "juju-exec".to_owned(),
             (None, None) => "exec".to_owned(),
         }
     }

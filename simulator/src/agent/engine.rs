@@ -8,11 +8,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use serde::Serialize;
 use serde_json::Value;
-use tokio::sync::{Mutex as AsyncMutex, OnceCell, mpsc, oneshot};
+use tokio::sync::{Mutex as AsyncMutex, Notify, OnceCell, mpsc, oneshot};
 
 use crate::machine::{Machine, MachineKind, MachineSpec, Machines};
 use crate::model::log::Log;
 use crate::model::{MachineState, Store};
+use crate::tools::protocol::{ExecReply, ExecRequest};
 
 use super::context::Context;
 use super::kill_plan::KillPlan;
@@ -40,6 +41,8 @@ pub enum AgentRequest {
     /// is looked up in the `PATH` of hooks. The answer has `stdout`, `stderr` and `return-code`, which is
     /// negative if a signal ended the program.
     Exec { command: Vec<String>, timeout: Duration, reply: oneshot::Sender<Result<Value, String>> },
+    /// Runs the shell command of a `juju-exec` on the unit's machine.
+    LocalExec { request: ExecRequest, reply: oneshot::Sender<Result<ExecReply, String>> },
     /// Runs update-status next, and reports when it is done or why it did not run.
     UpdateStatus(oneshot::Sender<Result<(), String>>),
 }
@@ -54,12 +57,14 @@ pub struct UnitRuntime {
     /// Finished runs, each with the tools that it called, oldest first.
     pub runs: Mutex<VecDeque<RunCalls>>,
     pub requests: mpsc::UnboundedSender<AgentRequest>,
+    /// Ends the agent at once, whatever it is doing. The controller then starts another.
+    pub restart: Notify,
 }
 
 /// A run and the hook tools that it called, in order.
 #[derive(Debug, Clone, Serialize)]
 pub struct RunCalls {
-    /// The hook's name, or `actions/NAME`.
+    /// The hook's name, `actions/NAME`, `exec`, or `juju-exec` for a command from the unit's own machine.
     pub run: String,
     pub calls: Vec<String>,
 }
@@ -242,6 +247,7 @@ impl Engine {
                 kill_plan: Mutex::new(None),
                 runs: Mutex::default(),
                 requests,
+                restart: Notify::new(),
             });
             runtimes.insert(unit.to_owned(), Arc::clone(&runtime));
             Some((runtime, receiver))

@@ -81,6 +81,7 @@ fn add_subject(model: &Model, context: &Context, variables: &mut BTreeMap<String
     let Some(hook) = &context.hook else {
         let (name, task) = match &context.action {
             Some(action) => (action.name.as_str(), action.task),
+            None if context.is_local_exec => return,
             // Juju runs `exec` as an action. Here, its task does not exist yet, and would follow the next operation.
             None => (model.version.exec_action(), model.sequence.tasks + 2),
         };

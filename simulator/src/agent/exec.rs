@@ -1,4 +1,4 @@
-//! `juju exec`: a command line in a hook context without a hook.
+//! `juju exec` and a machine's own `juju-exec`: a command line in a hook context without a hook.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::context::Context;
 use super::run::Ending;
 use super::{Agent, commit};
+use crate::tools::protocol::{ExecReply, ExecRequest};
 
 impl Agent {
     pub(super) async fn exec(&mut self, command: &[String], timeout: Duration) -> Result<Value, String> {
@@ -28,11 +29,7 @@ impl Agent {
         let ended = self.execute(context, program, arguments, None).await;
         watchdog.abort();
         drop(held);
-        self.engine.store.update(|model| {
-            if let Some(unit) = model.units.get_mut(&self.unit) {
-                unit.agent.context = None;
-            }
-        });
+        self.forget_context();
         let (stdout, stderr) =
             (String::from_utf8_lossy(&ended.stdout), String::from_utf8_lossy(&ended.stderr));
         let output = |code: i32| json!({"stdout": stdout, "stderr": stderr, "return-code": code});
@@ -45,5 +42,37 @@ impl Agent {
             Ending::Code(code) => Ok(output(code)),
             Ending::Signal(signal) => Ok(output(-signal)),
         }
+    }
+
+    /// This is no action, and also runs while a hook has failed. Its writes take effect whatever its exit status.
+    pub(super) async fn local_exec(&mut self, request: &ExecRequest) -> Result<ExecReply, String> {
+        let version = self.engine.store.read(|model| model.version);
+        if request.program != version.exec_action() {
+            return Err(format!("Juju {version} has no program {}", request.program));
+        }
+        let _held = self.engine.machine_lock(&self.machine.spec().id).lock_owned().await;
+        self.show("executing", "running commands");
+        let context = self.engine.store.read(|model| Context::new(model, &self.unit, "run-commands"));
+        // The shell must outlive a command that is killed, as Juju's does.
+        let arguments = ["-c".to_owned(), format!("{}\nexit $?", request.command)];
+        let ended =
+            self.execute(Context { is_local_exec: true, ..context }, "/bin/bash", &arguments, None).await;
+        self.forget_context();
+        let code = match ended.ending {
+            Ending::Code(code) => u8::try_from(code).unwrap_or(u8::MAX),
+            Ending::Signal(signal) => return Err(format!("signal: {signal}")),
+            Ending::NotStarted(error) => return Err(format!("cannot start the command: {error}")),
+        };
+        self.engine.store.try_update(|model| commit::flush(model, &ended.context))?;
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        Ok(ExecReply { stdout: text(&ended.stdout), stderr: text(&ended.stderr), code })
+    }
+
+    fn forget_context(&self) {
+        self.engine.store.update(|model| {
+            if let Some(unit) = model.units.get_mut(&self.unit) {
+                unit.agent.context = None;
+            }
+        });
     }
 }

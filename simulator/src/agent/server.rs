@@ -1,4 +1,4 @@
-//! The agent's socket: serves the calls of hook tools, one at a time for each unit.
+//! The agent's sockets: they serve the calls of hook tools, one at a time for each unit, and those of `juju-exec`.
 
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -6,39 +6,59 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
-use tokio::task::JoinHandle;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
 use crate::tools::protocol::{EXEC_SOCKET_NAME, SOCKET_NAME, ToolReply, ToolRequest};
 use crate::tools::{self, ToolError};
 
 use super::context::{Context, Reboot};
 use super::process::kill_tree;
-use super::{Engine, UnitRuntime};
+use super::{AgentRequest, Engine, UnitRuntime};
 
-/// Listens in the unit's directory until the task is aborted.
-pub fn listen(engine: Arc<Engine>, runtime: Arc<UnitRuntime>, directory: &Path) -> Result<JoinHandle<()>> {
-    let listener = bind(directory, SOCKET_NAME)?;
-    let silent = bind(directory, EXEC_SOCKET_NAME)?;
-    let directory = directory.to_path_buf();
-    Ok(tokio::spawn(async move {
-        let _open = silent;
-        // A failed accept concerns only that connection.
-        loop {
-            let Ok((stream, _)) = listener.accept().await else { continue };
-            let (engine, runtime, directory) = (Arc::clone(&engine), Arc::clone(&runtime), directory.clone());
-            tokio::spawn(async move {
-                if let Err(error) = serve(&engine, &runtime, &directory, stream).await {
-                    tracing::debug!(
-                        unit = runtime.unit,
-                        error = format!("{error:#}"),
-                        "a hook tool disconnected early"
-                    );
-                }
-            });
-        }
-    }))
+/// Listens in the unit's directory until the tasks are dropped.
+pub fn listen(engine: &Arc<Engine>, runtime: &Arc<UnitRuntime>, directory: &Path) -> Result<JoinSet<()>> {
+    let mut tasks = JoinSet::new();
+    let tools = bind(directory, SOCKET_NAME)?;
+    let shared = (Arc::clone(engine), Arc::clone(runtime), directory.to_path_buf());
+    tasks.spawn(accept(tools, move |stream| {
+        let (engine, runtime, directory) = shared.clone();
+        serve(stream, move |request| async move { answer(&engine, &runtime, &directory, &request).await })
+    }));
+    // A socket without a listener refuses connections, like that of a stopped agent.
+    let commands = bind(directory, EXEC_SOCKET_NAME)?;
+    if !engine.store.read(|model| model.refuses_local_exec) {
+        let requests = runtime.requests.clone();
+        tasks.spawn(accept(commands, move |stream| {
+            let requests = requests.clone();
+            serve(stream, move |request| async move {
+                let (reply, answer) = oneshot::channel();
+                requests.send(AgentRequest::LocalExec { request, reply }).ok()?;
+                answer.await.ok()
+            })
+        }));
+    }
+    Ok(tasks)
+}
+
+async fn accept<F>(listener: UnixListener, handle: impl Fn(UnixStream) -> F)
+where
+    F: Future<Output = Result<()>> + Send + 'static,
+{
+    // A failed accept concerns only that connection.
+    loop {
+        let Ok((stream, _)) = listener.accept().await else { continue };
+        let handling = handle(stream);
+        tokio::spawn(async move {
+            if let Err(error) = handling.await {
+                tracing::debug!(error = format!("{error:#}"), "a caller disconnected early");
+            }
+        });
+    }
 }
 
 /// Binds a socket that only its owner can use, in a directory whose path may be longer than a socket address
@@ -57,16 +77,15 @@ pub fn bind(directory: &Path, name: &str) -> Result<UnixListener> {
     Ok(listener)
 }
 
-async fn serve(
-    engine: &Engine,
-    runtime: &UnitRuntime,
-    directory: &Path,
+/// Reads one request. Without an answer, the connection is just closed.
+async fn serve<Request: DeserializeOwned, Reply: Serialize, F: Future<Output = Option<Reply>>>(
     mut stream: UnixStream,
+    answer: impl FnOnce(Request) -> F,
 ) -> Result<()> {
     let mut bytes = Vec::new();
     stream.read_to_end(&mut bytes).await.context("cannot read the call")?;
-    let request: ToolRequest = serde_json::from_slice(&bytes).context("cannot read the call")?;
-    let Some(reply) = answer(engine, runtime, directory, &request).await else { return Ok(()) };
+    let request = serde_json::from_slice(&bytes).context("cannot read the call")?;
+    let Some(reply) = answer(request).await else { return Ok(()) };
     let bytes = serde_json::to_vec(&reply).context("cannot write the answer")?;
     stream.write_all(&bytes).await.context("cannot send the answer")?;
     stream.shutdown().await.context("cannot send the answer")

@@ -36,6 +36,7 @@ pub fn main(words: &[String]) -> Result<ExitCode> {
     let options = Options {
         juju_version: arguments.juju_version,
         network: Network::default(),
+        refuses_local_exec: std::env::var_os("JUJU_SIM_LOCAL_EXEC").is_some_and(|value| value == "off"),
         tool_program: light.program.clone(),
         machines: Machines::new(&model.directory(), light)?,
     };

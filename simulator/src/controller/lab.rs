@@ -43,6 +43,10 @@ pub async fn carry_out(engine: &Arc<Engine>, fault: Lab) -> Result<Value, String
             Ok(Value::Null)
         }
         Lab::KillRunning { unit } => kill_running(engine, &unit).await,
+        Lab::RestartAgent { unit } => {
+            agent(engine, &unit)?.restart.notify_one();
+            Ok(Value::Null)
+        }
         Lab::Calls { subject } => calls(engine, &subject),
         Lab::UpdateStatus { subject } => update_status(engine, &subject).await,
         Lab::Leader { unit } => lead(engine, &unit),

@@ -17,7 +17,7 @@ use tokio::task::LocalSet;
 use super::journal::{self, Journal};
 use super::service::manager::Manager;
 use super::service::mount;
-use super::service::protocol::SOCKET;
+use super::service::protocol::{SHUTDOWN_MARK, SOCKET};
 use super::service::spawn::Reaper;
 use super::service::unit::Host;
 use super::units::files::UnitFiles;
@@ -78,6 +78,9 @@ async fn run(pid: u32) -> Result<ExitCode> {
                 tokio::task::spawn_local(async move { drop(manager.serve(stream).await) });
             },
             _ = end.recv() => {
+                if let Err(error) = std::fs::write(SHUTDOWN_MARK, "") {
+                    tracing::warn!(%error, "systemctl will not report the shutdown");
+                }
                 manager.stop_everything().await;
                 return Ok(ExitCode::SUCCESS);
             }

@@ -35,10 +35,11 @@ fn run(arguments: &Arguments) -> Result<u8> {
         "is-enabled" => return Ok(report::is_enabled(arguments)),
         // `service` and `invoke-rc.d` wait for a reload only if this succeeds.
         "is-system-running" => {
+            let is_stopping = std::path::Path::new(protocol::SHUTDOWN_MARK).exists();
             if !arguments.quiet {
-                output::line("running");
+                output::line(if is_stopping { "stopping" } else { "running" });
             }
-            return Ok(0);
+            return Ok(u8::from(is_stopping));
         }
         "show" => return report::show(arguments),
         "status" => return report::status(arguments),

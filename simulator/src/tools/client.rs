@@ -9,6 +9,8 @@ use std::process::ExitCode;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::protocol::{Input, ProvidedInput, ToolReply, ToolRequest};
 
@@ -36,7 +38,7 @@ fn variable(name: &str) -> Result<String, String> {
 
 fn relay(address: &str, mut request: ToolRequest) -> Result<u8, String> {
     loop {
-        let reply = call(address, &request)
+        let reply: ToolReply = call(address, &request)
             .map_err(|error| format!("cannot talk to the unit agent at {address}: {error}"))?;
         if !reply.needs.is_empty() {
             // Added to the earlier ones, because the agent does not keep them.
@@ -55,7 +57,8 @@ fn relay(address: &str, mut request: ToolRequest) -> Result<u8, String> {
     }
 }
 
-fn call(address: &str, request: &ToolRequest) -> std::io::Result<ToolReply> {
+/// Sends one document to an agent's socket, and reads its answer.
+pub(super) fn call<T: DeserializeOwned>(address: &str, request: &impl Serialize) -> std::io::Result<T> {
     let mut stream = UnixStream::connect(address)?;
     stream.write_all(&serde_json::to_vec(request)?)?;
     stream.shutdown(Shutdown::Write)?;

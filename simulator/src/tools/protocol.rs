@@ -5,9 +5,24 @@ use serde::{Deserialize, Serialize};
 /// Where the agent listens, relative to the unit's directory.
 pub const SOCKET_NAME: &str = "agent.socket";
 
-/// Where a real Juju agent accepts `juju-exec` commands. Nothing answers here, but the socket is recreated
-/// whenever an agent starts.
+/// Where the agent accepts `juju-exec` commands. The socket is recreated whenever an agent starts.
 pub const EXEC_SOCKET_NAME: &str = "run.socket";
+
+/// A call of `juju-exec`. The answer is an [`ExecReply`] or an error message.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ExecRequest {
+    /// The name by which the program was called.
+    pub program: String,
+    pub command: String,
+}
+
+/// How the command of an [`ExecRequest`] has ended.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ExecReply {
+    pub stdout: String,
+    pub stderr: String,
+    pub code: u8,
+}
 
 /// A hook tool call.
 #[derive(Debug, Clone, Serialize, Deserialize)]

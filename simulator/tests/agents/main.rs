@@ -6,6 +6,7 @@
 
 mod destroying;
 mod faults;
+mod local_exec;
 mod order;
 mod storage;
 mod support;

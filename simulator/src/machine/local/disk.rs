@@ -14,6 +14,7 @@ use super::hidden::{DPKG_STATUS, Hidden};
 use super::spec::{BootSpec, System};
 use super::{ext4, mounts, network};
 use crate::files;
+use crate::tools::local_exec;
 
 /// Size of a machine's disk. Memory is used only as it fills up.
 pub const DISK_KIB: u64 = 10 * 1024 * 1024;
@@ -151,10 +152,11 @@ struct Fresh<'a> {
 }
 
 impl Fresh<'_> {
-    /// An image already lacks everything that a machine should not have: only its name and the access to the
+    /// An image already lacks everything that a machine should not have: only its name, `juju-exec` and the access to the
     /// snap store are added.
     fn fill_full(&self, spec: &BootSpec) -> Result<()> {
         self.identity(spec)?;
+        self.link_in_usr_bin(&local_exec::NAMES)?;
         self.link_to_program(Path::new("/usr/local/bin/snap"))
     }
 
@@ -198,9 +200,12 @@ impl Fresh<'_> {
         // Machines cannot reach any public authority, and updating a store of them takes seconds.
         self.file("/etc/ca-certificates.conf", "", 0o644)?;
         self.user_ubuntu()?;
-        ["systemctl", "journalctl", "snap"]
-            .iter()
-            .try_for_each(|name| self.link_to_program(&Path::new("/usr/bin").join(name)))
+        self.link_in_usr_bin(&local_exec::NAMES)?;
+        self.link_in_usr_bin(&["systemctl", "journalctl", "snap"])
+    }
+
+    fn link_in_usr_bin(&self, names: &[&str]) -> Result<()> {
+        names.iter().try_for_each(|name| self.link_to_program(&Path::new("/usr/bin").join(name)))
     }
 
     fn identity(&self, spec: &BootSpec) -> Result<()> {

@@ -11,6 +11,8 @@ use super::limits::Outcome;
 
 /// The manager's socket inside a machine.
 pub const SOCKET: &str = "/run/juju-sim/init.sock";
+/// This file exists while the machine shuts down, when the socket no longer answers.
+pub const SHUTDOWN_MARK: &str = "/run/juju-sim/shutting-down";
 
 /// A request to the manager. Unit names are full names.
 #[derive(Debug, Clone, Serialize, Deserialize)]
