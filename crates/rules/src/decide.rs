@@ -155,7 +155,8 @@ fn upgrade_outdated(w: &World) -> Option<Next> {
 
 /// First, and on a departing unit too: another owner's data is not touched, nothing else starts etcd, a
 /// server on outdated data stops, the revocation list is there, checks and metrics follow their agents, and the backups
-/// their store. A deleted database is written again, and a sign of diverged data is followed up.
+/// their store. A deleted database is written again, a sign of diverged data is followed up, and a restore's outage ends
+/// before any service is restarted.
 fn guard(w: &World) -> Option<Next> {
     ownership::refuse_foreign_data(w)
         .or_else(|| inherited::remove_restart_service(w))
@@ -165,6 +166,7 @@ fn guard(w: &World) -> Option<Next> {
         .or_else(|| startup_check::remember(w))
         .or_else(|| divergence::compare(w))
         .or_else(|| divergence::step_down(w))
+        .or_else(|| restoring::end_outage(w))
         .or_else(|| nagios_checks::sync_files(w))
         .or_else(|| monitor::sync_service(w))
         .or_else(|| backups::built_in::record_state(w))

@@ -21,6 +21,7 @@ use etcd_charm_ports::paths::{DATA, STORAGE_DATA};
 use super::hold;
 use crate::decide::server::starting;
 use crate::decide::{Next, Waiting, advice};
+use crate::event::Event;
 use crate::reason::{HealthReason, MembershipReason, Reason};
 use crate::remedy::{Remedy, advise};
 use crate::state::restore::{Journal, Phase};
@@ -56,6 +57,18 @@ pub(crate) fn finish_or_undo(w: &World) -> Option<Next> {
         // The hold stays, since the restore can still be rolled back.
         (Phase::Restored, _) => None,
     }
+}
+
+/// The steps of [`finish_or_undo`] for which the restored cluster's writes wait. They come before the backup service
+/// gets the new cluster's settings; until then, it records only the cluster that its settings name.
+pub(crate) fn end_outage(w: &World) -> Option<Next> {
+    let is_ordinary_hook = !w.event.is_leaving() && !matches!(w.event, Event::Detaching(_));
+    let has_other_work = w.host.member.recovery.is_some() || w.host.software.pending_upgrade.is_some();
+    if !is_ordinary_hook || has_other_work || w.is_paused() || w.had_another_owner() {
+        return None;
+    }
+    finish_or_undo(w)
+        .filter(|next| matches!(next, Next::Do(Step::StopService | Step::EndRestore | Step::LiftHold)))
 }
 
 /// The restored data is in place, and its server has not been silent for longer than it needs to read it.
