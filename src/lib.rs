@@ -24,7 +24,8 @@
 //!
 //! Three crates are below this one: [`etcd_charm_ports`] reaches the outside world, [`etcd_charm_rules`] decides, and
 //! [`etcd_charm_backups`] takes and restores backups. With a backup store, the same program also runs as
-//! [`etcd_charm_backups::service`]; for monitoring, as the [`monitor`].
+//! [`etcd_charm_backups::service`]; for monitoring, as the [`monitor`]; and on every unit, as the service that is [`waking`]
+//! the charm between hooks.
 //!
 //! ARCHITECTURE.md has the code map and the invariants, `docs/internals/stored-state.md` what is stored where;
 //! CONTRIBUTING.md says how to change something.
@@ -48,3 +49,4 @@ pub mod publish;
 pub mod reconcile;
 mod sealing;
 mod servers;
+pub mod waking;

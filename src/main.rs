@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
-use etcd_charm::{actions, monitor, publish, reconcile};
+use etcd_charm::{actions, monitor, publish, reconcile, waking};
 use etcd_charm_backups::{cli, service};
-use etcd_charm_ports::juju::{self, Context, LogBuffer, StandardOutput, Tools};
+use etcd_charm_ports::juju::{self, Context, LogBuffer, StandardOutput, Status, Tools};
 use etcd_charm_rules::event::Event;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
@@ -39,35 +39,42 @@ async fn run() -> Result<()> {
     match arguments.next().as_deref() {
         Some(service::ARGUMENT) => return as_service(service::run()).await,
         Some(monitor::ARGUMENT) => return as_service(monitor::run(arguments)).await,
+        Some(waking::ARGUMENT) => return as_service(waking::run()).await,
         _ => {}
     }
     let context = Context::from_environment()?;
     let event = Event::of(&context);
     let tools = Tools::default();
-    let log = LogBuffer::install(match event {
-        Event::Action(_) => StandardOutput::Result,
-        _ => StandardOutput::Log,
-    });
+    let has_caller = context.is_exec || context.action_name.is_some();
+    let log = LogBuffer::install(if has_caller { StandardOutput::Result } else { StandardOutput::Log });
     tracing::debug!(version = env!("CARGO_PKG_VERSION"), unit = %context.unit, event = %event, juju = %context.juju, "start");
-    let name = event.to_string();
-    let outcome = match event {
-        Event::Nothing(_) => Ok(()),
-        Event::Removed => {
-            reconcile::removal::run(&context).await;
-            Ok(())
-        }
-        Event::UnusedSecretRevision => {
-            publish::secrets::remove_unused_revision(&context, &tools).await;
-            Ok(())
-        }
-        Event::Action(name) => actions::run(&name, &context, &tools).await,
-        Event::BeforeSeriesUpgrade => actions::before_series_upgrade(&name, &context, &tools).await,
-        Event::AfterSeriesUpgrade => actions::after_series_upgrade(&name, &context, &tools).await,
-        event => reconcile::run(&context, event, &tools).await,
+    let Some(run) = waking::Run::begin(&context, &event, &tools).await? else {
+        log.flush(&tools).await;
+        return Ok(());
     };
-    tracing::debug!(event = name, peak_memory = peak_memory(), "end");
+    let outcome = handle(&context, &event, &tools).await;
+    tracing::debug!(event = event.to_string(), peak_memory = peak_memory(), "end");
     log.flush(&tools).await;
+    run.end(outcome.is_ok());
     outcome
+}
+
+async fn handle(context: &Context, event: &Event, tools: &Tools) -> Result<()> {
+    let name = event.to_string();
+    match event {
+        Event::Nothing(_) => {}
+        Event::Removed => reconcile::removal::run(context).await,
+        Event::UnusedSecretRevision => publish::secrets::remove_unused_revision(context, tools).await,
+        Event::Action(name) => actions::run(name, context, tools).await?,
+        Event::BeforeSeriesUpgrade => actions::before_series_upgrade(&name, context, tools).await?,
+        Event::AfterSeriesUpgrade => actions::after_series_upgrade(&name, context, tools).await?,
+        _ => reconcile::run(context, event.clone(), tools).await?,
+    }
+    if *event == Event::UpdateStatus && context.is_exec {
+        let status = tools.status_get().await.context("cannot read the resulting status")?;
+        juju::to_stdout(&format!("{}: {}", status.state, Status::full_message(&status.message)));
+    }
+    Ok(())
 }
 
 /// A service logs to the journal.

@@ -42,7 +42,7 @@ use etcd_charm_rules::world::{
     versions,
 };
 pub use heard::heard;
-pub use juju::{Facts, asked_again, facts, is_staying};
+pub use juju::{Facts, asked_again, facts, is_dying, is_staying};
 pub(crate) use kept::settled_path;
 pub use links::links_now;
 pub use place::{adopted_version, configured_room, has_users, old_records};
@@ -54,13 +54,15 @@ pub use v2_store::{clusters_v2_store, own_v2_store};
 use self::etcd::Viewpoint;
 use crate::servers::{Servers, own_endpoints};
 
-/// How much of etcd is observed. Each scope includes those before it. Hooks observe everything.
+/// How much of etcd is observed. Each scope includes those before it, unless it says otherwise. Hooks observe everything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// The status of this unit's own server. The membership is unconfirmed, because nobody is asked for it.
     OwnServer,
     /// The membership, the alarms and any recorded divergence, none of which waits for a lost minority.
     Quorum,
+    /// Each member's status and health, but not the list of alarms, which costs an entry in the raft log.
+    Passive,
     /// Each member's status and health, and whatever else the rules need, except for etcd's users.
     Members,
     /// On the leader, also etcd's users, each of which costs an entry in the raft log.
@@ -101,9 +103,14 @@ impl From<&World> for Local {
     }
 }
 
+/// Observes only this machine.
+pub async fn machine() -> Result<Host> {
+    host::look().await.context("cannot inspect this machine")
+}
+
 /// Observes only this machine and its own server.
 pub async fn local(scope: Scope) -> Result<Local> {
-    let mut host = host::look().await.context("cannot inspect this machine")?;
+    let mut host = machine().await?;
     let roll_call = RollCall::default();
     let viewpoint = Viewpoint { host: &host, juju: None, scope, roll_call: &roll_call };
     let mut etcd = Box::pin(etcd::look(viewpoint, &Servers::local(&host, None))).await;
@@ -156,6 +163,9 @@ pub async fn world(
 ) -> Result<Observation> {
     let mut roll_call = RollCall::default();
     let mut host = host::look().await?;
+    if host.server.config.is_none() {
+        host.server.taken_ports = host::taken_ports();
+    }
     host.daemons.key_file =
         daemons::key_file(facts.juju.options.as_ref().ok(), host.daemons.backups.as_ref()).await;
     if host.disk.data == Data::Present {

@@ -36,6 +36,10 @@ pub enum Published {
 /// # Errors
 /// A hook tool fails. Juju then retries the hook and drops what had not taken effect.
 pub async fn publish(mut world: World, mut reason: Reason, tools: &Tools) -> Result<Published> {
+    if publication::is_withheld(&world) {
+        statuses(&world, &refused_store::shown(&world, &reason).status(), tools).await?;
+        return Ok(Published::Told(Box::new(world), reason));
+    }
     let token = uuid::Uuid::new_v4().simple().to_string();
     let recorded = unless_deposed(access::record(&mut world, tools).await, tools).await;
     let issued = unless_deposed(authority::issue(&world, tools).await, tools).await;

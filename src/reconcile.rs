@@ -51,7 +51,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     crate::previous_release::prepare_step_back(context);
     crate::moving_in::move_in()?;
     act::clean_up_killed_defragmentation().await;
-    if event == Event::UpdateStatus {
+    if event.is_check() {
         act::recheck_refused_store().await;
     }
     let tools = &hook.tools;
@@ -72,6 +72,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     };
     last_status::remember(&LastStatus::of(&world, &reason));
     fast_path::remember(&world, &reason, tools);
+    crate::waking::record_full_run(&world, &reason);
     if let Err(error) = daily::after(&event, &world, tools).await {
         tracing::debug!(error = %format!("{error:#}"), "the daily check for a newer etcd failed");
     }
@@ -148,7 +149,7 @@ async fn settle(context: &Context, event: &Event, tools: &Tools) -> Result<(Obse
 /// A hook waits for unhealthy members so that a short fault does not change the status. A check that only repeats the
 /// status need not hold the machine's lock for members that are lost.
 async fn is_lasting_outage(reason: &Reason, world: &World, roll_call: &RollCall) -> bool {
-    let is_check = matches!(world.event, Event::UpdateStatus | Event::Action(_));
+    let is_check = world.event.is_check() || matches!(world.event, Event::Action(_));
     let was_reported = last_status::exists() && !last_status::read().is_cluster_healthy;
     let is_about_members = world.members().is_none() || world.etcd.alarms.known().is_some();
     is_check

@@ -24,7 +24,9 @@ struct Kind<'a> {
 impl Kind<'_> {
     fn expression(self) -> String {
         let Kind { juju, etcd } = self;
-        format!(r#"crate::sim::Kind {{ juju: "{juju}", channel: "{etcd}/stable", machines: None }}"#)
+        format!(
+            r#"crate::sim::Kind {{ juju: "{juju}", channel: "{etcd}/stable", machines: None, wakes: true }}"#
+        )
     }
 
     fn test(self) -> String {

@@ -76,7 +76,7 @@ pub(super) async fn start(settings: &Settings, running: Option<&BackupService>) 
         record::write(SETTINGS, settings)
     };
     // The trial run uses a unit file without the directory: a share that hangs would hold up the hook.
-    host::BACKUPS.start(&unit(settings.location.directory()), &unit(None), prepare).await?;
+    host::BACKUPS.start(&unit(settings.location.directory()), Some(&unit(None)), prepare).await?;
     if running.is_none_or(|service| service.will_check_store(settings)) {
         await_backup_report(|report| report.store_check != StoreCheck::Pending).await;
     }
@@ -138,7 +138,7 @@ pub(super) async fn remove(may_be_mistake: bool) -> Result<()> {
         let waits = may_be_mistake && !files::list(Path::new(WORK).join(SPOOL))?.is_empty();
         if waits { move_log(WORK, WAITING) } else { Ok(()) }
     };
-    host::BACKUPS.remove(REPORTS, keep).await
+    host::BACKUPS.remove(Some(REPORTS), keep).await
 }
 
 /// Moves the waiting segments, and before them the memory that says where they belong. Each is moved only once, also

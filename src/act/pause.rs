@@ -34,7 +34,7 @@ pub async fn pause(
     if !is_forced {
         confirm_successor(world).await.context("the cluster cannot spare this member")?;
     }
-    reconcile::tell(Reason::stopping("Pausing etcd", &world.unit), tools).await;
+    reconcile::tell(Reason::stopping("Pausing etcd"), tools).await;
     // The record comes first, so that a server is not stopped if it cannot be kept down.
     StateFile::Paused.write_text("")?;
     snap::stop_service().await

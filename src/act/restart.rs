@@ -80,7 +80,7 @@ async fn rolling<T>(
 ) -> Result<T, StepError> {
     let restart = async || {
         if let Server::Stops { work, tools } = server {
-            reconcile::tell(Reason::stopping(work, &world.unit), tools).await;
+            reconcile::tell(Reason::stopping(work), tools).await;
         }
         restart().await
     };

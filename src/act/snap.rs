@@ -9,7 +9,6 @@ use etcd_charm_ports::etcd::{Channel, Track, Version};
 use etcd_charm_ports::host::{self, Snap, SnapError, Written, files};
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::RESTART_RULES;
-use etcd_charm_rules::event::Event;
 use etcd_charm_rules::reason::Reason;
 use etcd_charm_rules::state;
 use etcd_charm_rules::state::snapd_options::{Hold, STORE, SnapdRecord};
@@ -175,8 +174,7 @@ pub(super) async fn start_service(world: &World) -> Result<(), StepError> {
         }
     }
     // The final status will not show this outage if the start succeeds.
-    if world.event == Event::UpdateStatus && world.attempts.done.is_empty() && world.own_record().was_member()
-    {
+    if world.event.is_check() && world.attempts.done.is_empty() && world.own_record().was_member() {
         tracing::warn!("etcd was not running on this unit");
     }
     Ok(start().await?)

@@ -157,6 +157,7 @@ pub(super) fn output(text: String) -> Report {
 pub async fn before_series_upgrade(name: &str, context: &Context, tools: &Tools) -> Result<()> {
     let call = Call { name, context, tools };
     remembered::forget()?;
+    StateFile::UbuntuUpgrade.write_text("")?;
     let seen = call.look_again().await?;
     if pause_plan::pauses_for_upgrade(&seen.world) {
         pause(call, &seen, &Parameters::default()).await?;
@@ -172,6 +173,7 @@ pub async fn before_series_upgrade(name: &str, context: &Context, tools: &Tools)
 pub async fn after_series_upgrade(name: &str, context: &Context, tools: &Tools) -> Result<()> {
     let call = Call { name, context, tools };
     remembered::forget()?;
+    StateFile::UbuntuUpgrade.remove()?;
     let world = call.look_again().await?.world;
     if world.is_paused()
         && let Err(error) = resume(call, &world).await

@@ -110,12 +110,17 @@ async fn ask_cluster(
     let is_confirmed = matches!(membership, Membership::Confirmed(_));
     let cluster = counting(servers, own_server);
     let answers = Box::pin(async {
-        if viewpoint.scope < Scope::Members {
+        if viewpoint.scope < Scope::Passive {
             return Default::default();
         }
         answers(&membership, cluster, own_server.status().cloned().zip(own), credentials, roll_call).await
     });
-    let alarms = Box::pin(alarms(asked.as_ref(), &membership, roll_call));
+    let alarms = Box::pin(async {
+        if viewpoint.scope == Scope::Passive {
+            return Reading::Unknown("they were not listed".to_owned());
+        }
+        alarms(asked.as_ref(), &membership, roll_call).await
+    });
     let recorded = async {
         match (&asked, cluster, permission) {
             (Some(client), Some(cluster), Permission::Granted) => {

@@ -77,7 +77,7 @@ pub(super) async fn look() -> Result<Host> {
             drop_in: text(host::etcd_service().dropin_path(RESTART_RULES))?,
             change,
             is_change_damaged,
-            taken_ports: taken_ports(config.is_some())?,
+            taken_ports: StateFile::TakenPorts.lines()?.iter().filter_map(|line| line.parse().ok()).collect(),
             config,
             restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),
             damage,
@@ -113,6 +113,7 @@ pub(super) async fn look() -> Result<Host> {
             waiting_log_s: daemons::waiting_log_s(),
             backups_stopped_s: private(StateFile::BackupsStopped)?,
             monitor: daemons::monitor().await?,
+            waker: host::WAKER.state().await?,
         },
         inherited,
         checks: checks()?,
@@ -126,16 +127,13 @@ pub(super) async fn look() -> Result<Host> {
 
 /// Before etcd has a configuration, the ports are tried up to the first free one. Afterwards the record counts, so that
 /// the metrics do not move when another program comes or goes.
-fn taken_ports(is_set_up: bool) -> Result<BTreeSet<u16>> {
+pub(super) fn taken_ports() -> BTreeSet<u16> {
     const TRIED_MAX: usize = 16;
-    if is_set_up {
-        return Ok(StateFile::TakenPorts.lines()?.iter().filter_map(|line| line.parse().ok()).collect());
-    }
     let is_taken = |port: &u16| {
         TcpListener::bind((Ipv4Addr::LOCALHOST, *port))
             .is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
     };
-    Ok((METRICS_PORT..).take(TRIED_MAX).take_while(is_taken).collect())
+    (METRICS_PORT..).take(TRIED_MAX).take_while(is_taken).collect()
 }
 
 fn tls() -> Result<Tls> {

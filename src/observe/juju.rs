@@ -192,6 +192,11 @@ pub async fn is_staying(unit: &UnitName, tools: &Tools) -> bool {
     tools.goal_state().await.is_ok_and(|goal| goal.contains_key(unit) && !dying(&goal).contains(unit))
 }
 
+/// Whether Juju confirms that this unit is being removed.
+pub async fn is_dying(unit: &UnitName, tools: &Tools) -> bool {
+    tools.goal_state().await.is_ok_and(|goal| dying(&goal).contains(unit))
+}
+
 fn leadership(is_leader: bool) -> Leadership {
     if is_leader { Leadership::Leader } else { Leadership::Follower }
 }

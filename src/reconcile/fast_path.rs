@@ -51,8 +51,7 @@ impl LastCheck {
         let needs_polling = warnings.iter().any(|warning| !warning.has(Flag::EndsByHook));
         // Juju runs no further hook if an option is changed back before this one ends.
         let is_provisional = tools.has_written() || tools.has_new_options();
-        let tries_again = !world.attempts.failed.is_empty() || world.is_peer_moving();
-        if is_provisional || tries_again || needs_polling {
+        if is_provisional || world.has_work_to_retry() || needs_polling {
             return None;
         }
         Some(LastCheck {

@@ -8,10 +8,13 @@ use etcd_charm_rules::decide::data::ownership;
 use etcd_charm_rules::state::StateFile;
 
 use super::remembered;
-use crate::{act, observe};
+use crate::{act, observe, waking};
 
 /// Never fails: Juju would keep the unit for as long as it does.
 pub async fn run(context: &Context) {
+    if let Err(error) = waking::setup::remove(&context.unit).await {
+        tracing::warn!(error = %format!("{error:#}"), "the waking service will remove itself once the charm is gone");
+    }
     if let Err(error) = delete_own_keys(context).await {
         tracing::warn!(error = %format!("{error:#}"), "the unit's private keys may still be on this machine");
     }

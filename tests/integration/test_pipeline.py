@@ -116,7 +116,7 @@ def add_a_name(juju: jubilant.Juju) -> None:
 
 
 def rotate_the_cas(juju: jubilant.Juju) -> None:
-    """The named client gets a deadline, after which only the wait's own update-status can continue."""
+    """The named client gets a deadline, after which only a woken run can continue."""
     juju.config("etcd", {"ca_change_delay": f"{CA_CHANGE_DELAY_S}s"})
     juju.run("etcd/leader", "package-client-credentials", {"name": "alice"})
     wait(juju)

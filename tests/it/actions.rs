@@ -71,7 +71,8 @@ pub fn health_tells_the_truth(model: &Model, kind: Kind) {
 pub fn exec_runs_update_status(model: &Model) {
     let updates_the_status = |command: &str| {
         model.exec("etcd/0", "status-set blocked outdated; rm -f /run/etcd-charm.status");
-        model.exec("etcd/0", command);
+        let printed = model.exec("etcd/0", command);
+        assert!(printed.starts_with("active: Healthy with") && printed.lines().count() == 1, "{printed}");
         let shown = model.shown("etcd/0");
         assert!(shown.contains("Healthy with"), "{command}: {shown}");
     };

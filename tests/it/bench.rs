@@ -18,6 +18,8 @@ mod impact;
 #[cfg(target_arch = "x86_64")]
 mod log;
 mod snapshots;
+#[cfg(target_arch = "x86_64")]
+mod waking;
 
 use crate::sim::{add_to_table, given};
 

@@ -9,7 +9,7 @@ use crate::OLD;
 use crate::sim::{Kind, Model, SERVER_PID, Writer, given, wait_until};
 use crate::sources::{bring, deploy, folder, options, pid, release, set};
 
-const BOOTED: Kind = Kind { juju: "3.6", channel: OLD.channel, machines: Some("full") };
+const BOOTED: Kind = Kind { channel: OLD.channel, machines: Some("full"), ..crate::PRESENT };
 
 /// The longest interruption that a client may see while snapd replaces a member's snap.
 const GAP_MS: u64 = 4000;

@@ -7,7 +7,7 @@ use crate::walking::{assert_on, move_to};
 
 #[test]
 fn a_cluster_goes_from_3_7_to_3_5_and_back_under_a_writer() {
-    let model = Model::with_cluster(Kind { juju: "3.6", channel: "3.7/stable", machines: None }, 3);
+    let model = Model::with_cluster(Kind { channel: "3.7/stable", ..crate::PRESENT }, 3);
     model.run(&["model-config", "update-status-hook-interval=60m"]);
     // The lowest unit switches first, so the action must wake it.
     model.make_leader("etcd/2").make_consumer("consumer");

@@ -88,6 +88,8 @@ mod unreadable;
 mod upgrading;
 mod users;
 mod versions;
+#[cfg(target_arch = "x86_64")]
+mod waking;
 mod walking;
 
 use versions::{

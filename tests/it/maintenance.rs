@@ -260,7 +260,7 @@ fn overfill_and_compact(model: &Model) {
 }
 
 /// Raises NOSPACE by rewriting one key.
-fn overfill(model: &Model) {
+pub fn overfill(model: &Model) {
     let fill = "head -c 100000 /dev/zero | tr '\\0' x > /tmp/value; \
                 for n in $(seq 200); do put busy || exit 0; done; exit 1";
     model.shell("etcd/0", &format!("{PUT}; {fill}"));

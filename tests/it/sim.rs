@@ -47,9 +47,16 @@ pub struct Kind {
     pub channel: &'static str,
     /// `--machines`, if it differs from the whole run's (`JUJU_SIM_MACHINES`).
     pub machines: Option<&'static str>,
+    /// Whether the agents accept a local `juju-exec`, with which the units wake themselves.
+    pub wakes: bool,
 }
 
 impl Kind {
+    /// The same without woken runs. This is only for a test that counts hooks, or that stages a state between two hooks.
+    pub const fn without_waking(self) -> Kind {
+        Kind { wakes: false, ..self }
+    }
+
     /// The version of etcd in its stable channel. The patch depends on the distribution that it comes from.
     pub fn version(&self) -> String {
         let printed = run_script(&given_in("ETCD_BINARIES", &self.channel[..3]), "./etcd --version", &[]);

@@ -38,7 +38,7 @@ pub use rsa_key::rsa_key;
 #[cfg(any(test, feature = "testing"))]
 pub use snap::tests::Host as FakeSnapd;
 pub use snap::{InactiveRevision, Installed, Offer, Snap, SnapError, inactive_revisions};
-pub use systemd::{Active, Load, Service, ServiceState};
+pub use systemd::{Active, Load, Service, ServiceState, is_shutting_down};
 pub use trust_store::TrustStore;
 pub use v2_keys::v2_keys;
 
@@ -74,6 +74,9 @@ pub fn release_service() -> Service {
 
 /// The service that takes backups.
 pub const BACKUPS: Daemon = Daemon { name: "etcd-backup", home: "/var/lib/etcd-charm/backups" };
+
+/// The service that runs the charm when the unit needs it between hooks.
+pub const WAKER: Daemon = Daemon { name: "etcd-waker", home: "/var/lib/etcd-charm/waker" };
 
 /// The service that serves the charm's own metrics, and copies etcd's log.
 pub const MONITOR: Daemon = Daemon { name: "etcd-monitor", home: "/var/lib/etcd-charm/monitor" };

@@ -2,6 +2,7 @@
 //! about etcd, and nothing else in the charm starts a hook tool or reads the environment.
 
 mod context;
+mod exec;
 mod log;
 mod memory;
 mod names;
@@ -13,7 +14,8 @@ mod status;
 mod tools;
 
 pub use context::{Context, JujuVersion};
-pub use log::{LogBuffer, StandardOutput, complain};
+pub use exec::wake;
+pub use log::{LogBuffer, StandardOutput, complain, to_stdout};
 pub use memory::{Answers, Memory};
 pub use names::{RelationId, UnitName, bare_secret_id};
 pub use network::{Bound, Host, Network};

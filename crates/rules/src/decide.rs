@@ -28,6 +28,7 @@ mod symptoms;
 #[cfg(test)]
 mod tests;
 pub mod versions;
+mod waker;
 mod wording;
 
 use etcd_charm_ports::paths::STORAGE;
@@ -86,12 +87,16 @@ const TIMED: &[fn(&World) -> Option<u64>] = &[
     healing::note_ends_s,
     no_space::note_ends_s,
     upgrade_window::opens_s,
-    upgrade_window::daily_check_s,
 ];
 
-/// When this unit has to decide again although nothing has changed.
+/// When `update-status` has to be a full check although nothing has changed.
 pub fn look_again_s(w: &World) -> Option<u64> {
-    TIMED.iter().filter_map(|due_s| due_s(w)).min()
+    TIMED.iter().filter_map(|due_s| due_s(w)).chain(upgrade_window::daily_check_s(w)).min()
+}
+
+/// When this unit has to be woken for timed work. Work that is due already has had its run, and may stay due for hours.
+pub(crate) fn next_deadline_s(w: &World) -> Option<u64> {
+    TIMED.iter().filter_map(|due_s| due_s(w)).filter(|due_s| *due_s > w.now_s).min()
 }
 
 /// Whether the rules need to know what the old store has left in this member's files.
@@ -135,6 +140,7 @@ fn upgrade_outdated(w: &World) -> Option<Next> {
         .or_else(|| inherited::remove_restart_service(w))
         .or_else(|| set_back::stop(w))
         .or_else(|| port_trust::update_revocation_list(w))
+        .or_else(|| waker::start_service(w))
         .or_else(|| paused::end_if_void(w))
         .or_else(|| leave(w))
         .or_else(|| paused::stay_paused(w))
@@ -171,6 +177,7 @@ fn guard(w: &World) -> Option<Next> {
         .or_else(|| monitor::sync_service(w))
         .or_else(|| backups::built_in::record_state(w))
         .or_else(|| backups::sync_service(w))
+        .or_else(|| waker::start_service(w))
 }
 
 /// A departing unit gets no further: any later phase would set up what it is giving up.

@@ -5,6 +5,8 @@
 
 use etcd_charm_ports::juju::Context;
 
+use crate::waking::WakeReason;
+
 /// What this run is about.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Event {
@@ -18,6 +20,9 @@ pub enum Event {
     /// The regular check. It must be cheap, since usually nothing has changed.
     #[display("update-status")]
     UpdateStatus,
+    /// The waking service has started the regular check, which is then always a full one.
+    #[display("woken run ({_0})")]
+    Woken(WakeReason),
     /// This unit is being removed from the application; its machine may vanish after this hook.
     Leaving(LeavingHook),
     /// The unit has left, and this is its last hook: no later one can need its member.
@@ -63,6 +68,9 @@ impl Event {
         if let Some(action) = &context.action_name {
             return Event::Action(action.clone());
         }
+        if let Some(reason) = context.wake_reason.as_ref().and_then(|reason| reason.parse().ok()) {
+            return Event::Woken(reason);
+        }
         let departing = context.relation.as_ref().and_then(|relation| relation.departing_unit.as_ref());
         Event::parse(&context.hook, departing == Some(&context.unit))
     }
@@ -86,6 +94,11 @@ impl Event {
             "collect-metrics" | "meter-status-changed" | "" => Event::Nothing(name.to_owned()),
             _ => Event::Look(name.to_owned()),
         }
+    }
+
+    /// Whether this is the regular check, from Juju or from the waking service.
+    pub fn is_check(&self) -> bool {
+        matches!(self, Event::UpdateStatus | Event::Woken(_))
     }
 
     /// Whether this unit is being removed.

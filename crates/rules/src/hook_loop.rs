@@ -7,6 +7,7 @@ use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use crate::decide::{Next, Waiting};
+use crate::event::Event;
 use crate::reason::{Reason, Short, StepReason};
 use crate::step::{Step, StepError, StepKind};
 use crate::world::{Attempts, Service, World};
@@ -80,6 +81,8 @@ struct Wait {
 pub struct HookLoop {
     attempts: Attempts,
     steps_done: usize,
+    /// A step has changed more than the charm's own records.
+    has_acted: bool,
     last_step: Option<Step>,
     /// How often the last step was done in a row.
     repeats: u32,
@@ -105,6 +108,12 @@ impl HookLoop {
         }
         match next {
             Next::Done(reason) => Ok(Directive::Finish(reason)),
+            // A woken run holds the machine's lock, and the hook that would end the wait may be queued behind it.
+            Next::Wait(waiting)
+                if matches!(w.event, Event::Woken(_)) && !self.has_acted && waiting.is_for_others() =>
+            {
+                Ok(Directive::Finish(waiting.reason()))
+            }
             Next::Wait(waiting) => {
                 let timeout = Duration::from_millis(waiting.patience_ms());
                 let awaited = Awaited::Reason(discriminant(&waiting));
@@ -193,6 +202,7 @@ impl HookLoop {
         if step.is_bookkeeping() {
             tracing::debug!("{step}");
         } else {
+            self.has_acted = true;
             tracing::info!("{step}");
         }
     }

@@ -32,4 +32,5 @@ pub mod relations;
 pub mod remedy;
 pub mod state;
 pub mod step;
+pub mod waking;
 pub mod world;

@@ -34,7 +34,7 @@ pub use ca_change::{CaProgress, CaStep, CaWait};
 pub use certificates::CertificateReason;
 pub use data::DataReason;
 pub use download::DownloadFault;
-use etcd_charm_ports::juju::{Status, StatusKind, UnitName};
+use etcd_charm_ports::juju::{Status, StatusKind};
 pub use health::HealthReason;
 pub use membership::MembershipReason;
 pub use options::OptionReason;
@@ -161,8 +161,8 @@ impl Reason {
     }
 
     /// The status from just before etcd stops on this unit until the run ends.
-    pub fn stopping(work: &str, unit: &UnitName) -> Reason {
-        StepReason::Stopping { work: work.to_owned(), unit: unit.to_string() }.into()
+    pub fn stopping(work: &str) -> Reason {
+        StepReason::Stopping { work: work.to_owned() }.into()
     }
 
     /// What Juju is told.

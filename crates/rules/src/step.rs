@@ -257,6 +257,9 @@ pub enum Step {
     /// Remove that service, and its copy of etcd's log.
     #[display("Removing the service for the charm's metrics")]
     RemoveMonitor,
+    /// Start the service that wakes this unit between hooks, in place of one that runs.
+    #[display("Starting the service that wakes the charm")]
+    StartWaker,
     /// Return the unused space in this member's database to the disk.
     #[display("Defragmenting this member's database")]
     Defragment,
@@ -500,6 +503,7 @@ impl Step {
                 | Step::ForgetRefusedUpgrade
                 | Step::NoteDispensable(_)
                 | Step::NoteUnhealthyMembers(_)
+                | Step::StartWaker
                 | Step::WriteEtcdctl(_)
                 | Step::WriteShellProfile(_)
         )

@@ -322,6 +322,11 @@ impl World {
         self.peers.relation.is_none() && matches!(self.event, Event::Look(_) | Event::Action(_))
     }
 
+    /// Whether the next check must try again what this run could not finish, although no status may show it.
+    pub fn has_work_to_retry(&self) -> bool {
+        !self.attempts.failed.is_empty() || self.is_peer_moving()
+    }
+
     /// Whether this unit is the leader.
     pub fn leads(&self) -> bool {
         self.leadership == Leadership::Leader

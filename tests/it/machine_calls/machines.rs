@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::table::{Batch, Call, Outcome, Table, outcomes};
 use crate::sim::{Kind, Model, test_charm};
 
-const KIND: Kind = Kind { juju: "3.6", channel: "", machines: None };
+const KIND: Kind = Kind { channel: "", ..crate::PRESENT };
 /// The units of the two machines.
 const LIGHT: &str = "light/0";
 const BOOTED: &str = "booted/0";

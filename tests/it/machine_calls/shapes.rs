@@ -26,13 +26,14 @@ const BEGINNINGS: [(&str, &str, &str); 7] = [
 ];
 
 /// Calls whose program is not a literal: which program it is, or why the call needs no row.
-const NAMED: [(&str, &str, &str); 10] = [
+const NAMED: [(&str, &str, &str); 11] = [
     ("src/actions/snap_upgrade.rs", "\"/usr/bin/etcd\"", "the Debian package's own"),
     ("crates/backups/src/snapshot/restoring/v3.rs", "file_tool(member.programs)", "etcd's own"),
     ("crates/backups/src/snapshot/v2.rs", "etcdctl", "etcd's own"),
     ("crates/ports/src/host/snap.rs", "&self.program", "snap, by `command` and `change`"),
     ("crates/ports/src/host/systemd.rs", "&self.program", "systemctl, by `systemctl`"),
     ("crates/ports/src/host/v2_keys.rs", "etcd_programs().join(\"etcdctl\")", "etcd's own"),
+    ("crates/ports/src/juju/exec.rs", "program", "Juju's own"),
     ("crates/ports/src/juju/tools.rs", "directory.join(tool)", "Juju's own"),
     ("crates/ports/src/juju/tools.rs", "tool", "Juju's own"),
     ("src/act/download.rs", "etcd", "etcd's own"),

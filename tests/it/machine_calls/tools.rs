@@ -21,7 +21,7 @@ pub const TABLE: Table = Table {
         Group { states: NEW_AUTHORITIES, calls: &[NEW] },
         Group { states: CHANGED_AUTHORITIES, calls: &[CHANGED] },
         Group { states: FILES, calls: &[COPIES] },
-        Group { states: NOTHING, calls: &[KEY, NAMES, PORT_FILTER] },
+        Group { states: NOTHING, calls: &[KEY, NAMES, PORT_FILTER, SYSTEM_STATE] },
         Group { states: SNAP_FILES, calls: &[UNSQUASHFS] },
     ],
     clear: CLEAR,
@@ -221,6 +221,9 @@ const KEY: &[Call] = &[Call {
 }];
 
 const NAMES: &[Call] = &[Call { words: &["getent", "ahosts", "localhost"], reads: Reads::Code, effect: "" }];
+
+const SYSTEM_STATE: &[Call] =
+    &[Call { words: &["systemctl", "is-system-running"], reads: Reads::Words, effect: "" }];
 
 const CLIENTS: &str =
     "( src 127.0.0.1:2379 or sport = :3379 ) and not dst 127.0.0.0/8 and not dst [::1] and not dst 127.0.0.1";

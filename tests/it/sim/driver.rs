@@ -69,6 +69,9 @@ impl Model {
         if let Some(search_path) = &self.search_path {
             command.env("PATH", search_path);
         }
+        if !self.kind.wakes {
+            command.env("JUJU_SIM_LOCAL_EXEC", "off");
+        }
         if let Some(machines) = self.kind.machines {
             command.env("JUJU_SIM_MACHINES", machines);
         }

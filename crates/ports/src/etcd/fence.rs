@@ -38,6 +38,11 @@ impl MemberStatus {
         self.corrupt_alarms().any(|alarm| !alarm.is_set_by_restore())
     }
 
+    /// Whether this server knows a restore's fence or hold.
+    pub fn is_blocked_by_restore(&self) -> bool {
+        self.corrupt_alarms().any(|alarm| alarm.is_set_by_restore())
+    }
+
     /// The numbers of the fences that this server knows.
     pub fn fences(&self) -> impl Iterator<Item = u32> {
         self.corrupt_alarms().filter_map(|alarm| alarm.fenced_by())

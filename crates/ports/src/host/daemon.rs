@@ -2,6 +2,7 @@
 //! removal of the unit deletes it.
 
 use std::fs::{self, File};
+use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
@@ -40,13 +41,18 @@ impl Daemon {
         format!("{}/dispatch", self.home)
     }
 
+    /// Whether its program is a copy of this file. One that cannot be read has no copy.
+    pub fn is_copy_of(self, original: &Path) -> bool {
+        let stamp = |path: &Path| fs::metadata(path).and_then(|file| Ok((file.len(), file.modified()?))).ok();
+        stamp(Path::new(&self.program())).is_some_and(|copy| stamp(original) == Some(copy))
+    }
+
     /// Without the service this costs a single system call.
     pub async fn state(self) -> Result<Option<DaemonState>> {
         if !record::exists(self.home)? {
             return Ok(None);
         }
-        let stamp = |path: &str| fs::metadata(path).and_then(|file| Ok((file.len(), file.modified()?))).ok();
-        let is_current = stamp(&self.program()).is_some_and(|copy| stamp(OWN_PROGRAM) == Some(copy));
+        let is_current = self.is_copy_of(Path::new(OWN_PROGRAM));
         let state = self.service().state().await.ok();
         let up =
             state.filter(|it| matches!(it.active, Active::Active | Active::Activating) || it.job.is_some());
@@ -60,16 +66,24 @@ impl Daemon {
     }
 
     /// Starts it with this unit file, in place of one that runs, once `prepare` has written what it needs. Its
-    /// sandbox is tried with the unit file `trial`. It is stopped first and started last, so a run that is killed
+    /// sandbox, if it has one, is tried with the unit file `trial`. It is stopped first and started last, so a run that is killed
     /// in between leaves it stopped, and the next one repeats everything.
-    pub async fn start(self, unit: &str, trial: &str, prepare: impl FnOnce() -> Result<()>) -> Result<()> {
+    pub async fn start(
+        self,
+        unit: &str,
+        trial: Option<&str>,
+        prepare: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
         let service = self.service();
         service.stop().await?;
         files::make_dir(self.home, 0o700).with_context(|| format!("cannot create {}", self.home))?;
         service.install(unit)?;
         self.copy_program().with_context(|| format!("cannot write {}", self.program()))?;
         prepare()?;
-        sandbox::fit(&service, trial).await?;
+        match trial {
+            Some(trial) => sandbox::fit(&service, trial).await?,
+            None => service.daemon_reload().await?,
+        }
         service.bring_up().await
     }
 
@@ -83,16 +97,26 @@ impl Daemon {
         fs::rename(new, self.program())
     }
 
-    /// Removes it, with the directory to which it has written. Once it has stopped, `keep` saves what is to stay. Its
-    /// home goes last: while that is there, the next run repeats this.
-    pub async fn remove(self, output: &str, keep: impl FnOnce() -> Result<()>) -> Result<()> {
-        let service = self.service();
-        service.disable_now().await?;
+    /// Removes it, with any directory to which it has written. Once it has stopped, `keep` saves what is to stay.
+    pub async fn remove(self, output: Option<&str>, keep: impl FnOnce() -> Result<()>) -> Result<()> {
+        self.service().disable_now().await?;
         keep()?;
+        self.delete_files(output).await
+    }
+
+    /// Removes it without stopping it. The service itself calls this before it exits.
+    pub async fn remove_while_running(self) -> Result<()> {
+        self.service().disable().await?;
+        self.delete_files(None).await
+    }
+
+    /// Its home goes last: while that is there, the next run repeats the removal.
+    async fn delete_files(self, output: Option<&str>) -> Result<()> {
+        let service = self.service();
         files::remove_if_exists(service.path()).context("cannot remove the unit file")?;
         service.remove_dropin(sandbox::DROP_IN)?;
         service.daemon_reload().await?;
-        for directory in [output, self.home] {
+        for directory in output.into_iter().chain([self.home]) {
             directory::remove_if_exists(directory).with_context(|| format!("cannot remove {directory}"))?;
         }
         Ok(())

@@ -264,6 +264,13 @@ impl Service {
     }
 }
 
+/// Whether the machine is shutting down.
+pub async fn is_shutting_down() -> Result<bool> {
+    // Every state except `running` has an exit code other than 0.
+    let state = Run::new("systemctl").arg("is-system-running").status().await;
+    Ok(state.context("cannot ask systemd for the machine's state")?.text().trim() == "stopping")
+}
+
 fn parse_state(unit: &str, text: &str) -> Result<ServiceState> {
     let properties: BTreeMap<&str, &str> = text.lines().filter_map(|line| line.split_once('=')).collect();
     let unreadable =

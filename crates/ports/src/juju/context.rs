@@ -12,6 +12,9 @@ use super::proxies::{self, Proxies};
 /// The names of the action as which Juju runs a command of `juju exec --unit`. Juju 2.9 uses the second name.
 const EXEC_ACTIONS: [&str; 2] = ["juju-exec", "juju-run"];
 
+/// The variable in which the waking service passes its reason to the run that it starts.
+pub(super) const WAKE_REASON: &str = "ETCD_CHARM_WAKE_REASON";
+
 /// The agent's version, from `JUJU_VERSION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 #[display("{major}.{minor}.{patch}")]
@@ -28,6 +31,11 @@ impl JujuVersion {
     /// Whether `leader-get` and `leader-set` exist: removed in Juju 4.
     pub fn has_leader_settings(self) -> bool {
         self.major < 4
+    }
+
+    /// The program with which root runs a command in a unit's context on its machine.
+    pub fn exec_program(self) -> &'static str {
+        if self.major >= 3 { "/usr/bin/juju-exec" } else { "/usr/bin/juju-run" }
     }
 
     /// Whether the secret tools exist: since Juju 3.0.
@@ -98,8 +106,10 @@ pub struct Context {
     pub hook: String,
     /// The name of one of the charm's actions. The action as which Juju runs `juju exec` does not count.
     pub action_name: Option<String>,
-    /// An operator runs this program with `juju exec`, so it is none of the hooks that Juju has queued.
+    /// `juju exec` or the machine's own `juju-exec` runs this program, so it is none of the hooks that Juju has queued.
     pub is_exec: bool,
+    /// Why the waking service has started this run, if it has.
+    pub wake_reason: Option<String>,
     /// In relation hooks.
     pub relation: Option<RelationContext>,
     /// In `secret-remove`: the id of a secret, and its revision that nobody reads any more.
@@ -137,6 +147,9 @@ impl Context {
         });
         let linked_hook = || linked_from("hooks", argv0).filter(|_| action_name.is_none());
         let hook = dispatch_path.or_else(|| var("JUJU_HOOK_NAME")).or_else(linked_hook).unwrap_or_default();
+        let is_exec_action =
+            var("JUJU_ACTION_NAME").is_some_and(|name| EXEC_ACTIONS.contains(&name.as_str()));
+        let is_local_exec = action_name.is_none() && var("JUJU_HOOK_NAME").is_none();
         let revision = var("JUJU_SECRET_REVISION").and_then(|text| text.parse().ok());
         Ok(Context {
             unused_secret: var("JUJU_SECRET_ID").zip(revision).filter(|_| hook.ends_with("secret-remove")),
@@ -148,7 +161,8 @@ impl Context {
                 .into(),
             hook,
             action_name,
-            is_exec: var("JUJU_ACTION_NAME").is_some_and(|name| EXEC_ACTIONS.contains(&name.as_str())),
+            is_exec: is_exec_action || is_local_exec,
+            wake_reason: var(WAKE_REASON),
             relation: relation(&var)?,
             model_uuid: var("JUJU_MODEL_UUID"),
             model_name: var("JUJU_MODEL_NAME"),

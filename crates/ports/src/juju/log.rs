@@ -22,7 +22,7 @@ pub enum StandardOutput {
     /// In a hook: log lines, at DEBUG.
     #[default]
     Log,
-    /// In an action: shown to the operator as a result.
+    /// In an action or `juju exec`: returned to the caller.
     Result,
 }
 
@@ -98,8 +98,8 @@ impl Visit for Line {
     }
 }
 
-/// If standard output is gone, there is no place left to report it.
-fn to_stdout(text: &str) {
+/// Prints a line. If standard output is gone, there is no place left to report it.
+pub fn to_stdout(text: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{text}");
 }
 

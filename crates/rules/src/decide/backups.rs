@@ -131,7 +131,7 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
 fn reported(w: &World) -> Option<BackupTrouble> {
     let service = w.host.daemons.backups.as_ref()?;
     match &service.report {
-        Some(report) if report.may_be_starting() && w.event != Event::UpdateStatus => {
+        Some(report) if report.may_be_starting() && !w.event.is_check() => {
             report.lasting_trouble(provider(w))
         }
         _ => service.trouble_with(provider(w), w.now_s),

@@ -1,4 +1,4 @@
-//! The one rule for the charm's own services, `etcd-backup` and `etcd-monitor`.
+//! The one rule for the charm's own services, `etcd-backup`, `etcd-monitor` and `etcd-waker`.
 
 use etcd_charm_ports::host::DaemonState;
 
@@ -32,8 +32,17 @@ impl<S: Clone + PartialEq> Wanted<S> {
             Wanted::With(wanted) => wanted,
         };
         let is_current = settings == Some(&wanted) && state.is_some_and(|state| state.is_set_up);
-        // A service is started only once in a run; if it does not stay up, the status says so.
-        let step = Some(start(wanted)).filter(|step| !is_current && !w.attempts.done(step.into()))?;
-        Next::unless_failed(w, step)
+        if is_current {
+            return None;
+        }
+        start_once(w, start(wanted))
     }
+}
+
+/// A service is started only once in a run, even if it does not stay up.
+pub(super) fn start_once(w: &World, start: Step) -> Option<Next> {
+    if w.attempts.done(start.kind()) {
+        return None;
+    }
+    Next::unless_failed(w, start)
 }

@@ -75,6 +75,21 @@ impl Waiting {
         }
     }
 
+    /// Whether only other units, or the passing of time, can end the wait.
+    pub(crate) fn is_for_others(&self) -> bool {
+        match self {
+            Waiting::Start(_) | Waiting::Restarts(_) | Waiting::Snap(_) | Waiting::Snapd(_) => false,
+            Waiting::Quorum(_)
+            | Waiting::Turn(_)
+            | Waiting::Cluster(_)
+            | Waiting::Leave(_)
+            | Waiting::Departure(_)
+            | Waiting::Clients(_)
+            | Waiting::Members(_)
+            | Waiting::PlannedStop(_) => true,
+        }
+    }
+
     /// The status if the wait was not enough.
     pub fn reason(&self) -> Reason {
         match self {

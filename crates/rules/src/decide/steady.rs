@@ -28,10 +28,11 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         || host.half_done().is_some()
         || !backups::is_steady(host, now_s)
         || host.daemons.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
+        || !host.daemons.waker.as_ref().is_some_and(|state| state.is_set_up)
         || ports::port_change_pending(host)
         || growth::is_due(host)
         || matches!(host.software.etcdctl, EtcdctlWrapper::Missing | EtcdctlWrapper::Shadowing)
-        || warnings::any_on_machine(host, etcd, now_s);
+        || warnings::on_machine(host, etcd, now_s).next().is_some();
     (is_well && !has_work).then_some(members)
 }
 

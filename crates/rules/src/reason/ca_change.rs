@@ -25,12 +25,11 @@ reasons! {
         short: "waiting until all members trust the new CA",
         help: "Step 1. No certificate is used before every member trusts its CA.";
     Clients { until: String = "2026-03-14 09:30:00 UTC", what: &'static str = "the new CA" }
-        Waiting: "clients have until {until} to load {what}; the change continues at the first update-status after that",
+        Waiting: "clients have until {until} to load {what}; the change continues after that",
         short: "clients have until {until} to load {what}" | "clients have until {until} to reload"
             | "clients have until {until}",
         help: "Step 1 or 2. Clients have `ca_change_delay` to load `the new CA` or `their new certificates`, and may \
-            lose their connection afterwards. To continue right after that time, [run `update-status` \
-            yourself](../how-to/automate.md). Before the earliest time that any unit shows, [give named clients new \
+            lose their connection afterwards. Before the earliest time that any unit shows, [give named clients new \
             credentials](../how-to/certificates.md#after-a-key-was-stolen), and restart clients that read their \
             files only at startup, such as [Kubernetes API \
             servers](../how-to/kubernetes.md#when-to-restart-api-servers). To give them more or less time, change \

@@ -136,7 +136,7 @@ reasons! {
             finished; {remedy}",
         short: "Waiting for the restore on {unit}, which blocks writes",
         help: "The named unit has fenced the cluster (blocked writes with an alarm), so that the restore cannot \
-            discard a write that was acknowledged in the meantime. If the action was killed, that unit's next hook \
+            discard a write that was acknowledged in the meantime. If the action was killed, that unit \
             will finish the restore or roll it back. If that unit's machine is lost, run `alarm-disarm` to let the \
             cluster serve its previous data again. If the quorum is lost too, run `recover-quorum` first.";
     WritesHeld { units: String = "etcd/1 and etcd/2", remedy: Advice = "juju run etcd/0 alarm-disarm" }
@@ -175,7 +175,8 @@ reasons! {
         help: "The backup store refuses a listing, and this location and these credentials have never worked on this \
             unit. That is any HTTP 401 or 403 except for a wrong clock, rejected credentials, a wrong region, or a \
             missing bucket. etcd is healthy, and all operations still work. Correct the integrator's options. If you \
-            change only the store, for example by creating the bucket, no hook runs: run the command in the status.";
+            change only the store, for example by creating the bucket, the unit checks again for about eight minutes. \
+            After that, run the command in the status.";
     NoSpace
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action",
         help: "See [what to do when the database is full](../how-to/full-database.md).";
@@ -183,7 +184,7 @@ reasons! {
         Blocked: "NOSPACE alarm: the database is full and recovery is under way; if this lasts, run the maintain action",
         help: "etcd rejects writes, but the data fits below the quota, so the units are [defragmenting their members \
             in turn](../how-to/full-database.md#automatic-recovery). They wait for a member that runs without \
-            serving. If the alarm outlasts the next `update-status`, [run `maintain`](../how-to/full-database.md).";
+            serving. If the alarm lasts, [run `maintain`](../how-to/full-database.md).";
     NoSpaceRemains { why: &'static str = "it has already done so within the last hour" }
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the maintain action; the charm \
             cannot free space itself because {why}",

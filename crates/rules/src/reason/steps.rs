@@ -11,13 +11,12 @@ reasons! {
         Maintenance: "{step}",
         help: "The status shows what the charm is doing. Installing etcd is shown immediately. Any other step is \
             shown after ten seconds. Right after a boot, snapd alone may need a minute.";
-    Stopping { work: String = "Restarting etcd", unit: String = "etcd/0" }
-        Maintenance: "{work}; if this status stays, run juju exec --unit {unit} hooks/update-status",
+    Stopping { work: String = "Restarting etcd" }
+        Maintenance: "{work}",
         short: "{work}" | "Restarting etcd",
-        next: "if this stays, run hooks/update-status",
-        help: "The charm is about to stop this unit's etcd, or to fence the cluster for a restore. The status stays \
-            if an action is canceled meanwhile. If no action is running on the unit, run the command in the status: \
-            that hook finishes the work or rolls it back. Do not repeat the action first.";
+        help: "The charm is about to stop this unit's etcd, or to fence the cluster for a restore. If an action is \
+            canceled meanwhile, the unit wakes itself, and finishes the work or rolls it back. Do not repeat the \
+            action first.";
     Pending { what: String, summary: Short }
         Waiting: "{what}",
         short_from: summary.clone(),

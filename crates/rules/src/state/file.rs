@@ -40,6 +40,7 @@ fn set_aside_in(home: &Path) -> Result<()> {
         StateFile::Dispensable,
         StateFile::ConfigChange,
         StateFile::Paused,
+        StateFile::UbuntuUpgrade,
         StateFile::NoSpace,
         StateFile::BackupsStopped,
         StateFile::BuiltInStore,
@@ -95,6 +96,8 @@ pub enum StateFile {
     /// This unit's member is paused: empty, or the machine's id during an upgrade of Ubuntu.
     /// `templates/restart.conf` names this file too.
     Paused,
+    /// Juju has run `pre-series-upgrade`, and not yet `post-series-upgrade`. It is empty.
+    UbuntuUpgrade,
     /// A channel or release that was tried and rolled back: its name on the first line, then why.
     UpgradeRefused,
     /// When backups stopped because their store was removed (Unix time, in seconds).

@@ -194,6 +194,8 @@ pub struct Daemons {
     pub backups_stopped_s: Option<u64>,
     /// The service for the charm's metrics and etcd's log, if any of it is there.
     pub monitor: Option<MonitorService>,
+    /// The service that wakes this unit between hooks, if any of it is there.
+    pub waker: Option<etcd_charm_ports::host::DaemonState>,
 }
 
 impl Host {

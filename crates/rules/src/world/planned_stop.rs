@@ -2,21 +2,34 @@
 //!
 //! Invariant: this only chooses the words of reports. For every change, such a member is as unhealthy as any other.
 
+use std::time::Duration;
+
 use etcd_charm_ports::etcd::{Member, PortAnswer, patience};
 use etcd_charm_ports::juju::UnitName;
 
-use super::World;
+use super::{Etcd, World};
 
 /// A lock excuses its holder for this many startup timeouts: for a download, for snapd's copy, and for the start.
 const TIMEOUTS_MAX: u32 = 3;
 
+impl Etcd {
+    /// After this time, a planned stop of a member is overdue.
+    pub(crate) fn planned_stop_limit(&self) -> Duration {
+        TIMEOUTS_MAX * patience(self.largest_database_bytes.unwrap_or(0))
+    }
+
+    /// The units that hold the restart lock and are not overdue. An ordinary lock ends with its holder's own timeouts,
+    /// but the lock of a snap refresh outlives its hook by up to an hour.
+    pub(crate) fn timely_restart_holders(&self) -> impl Iterator<Item = &UnitName> {
+        let limit = self.planned_stop_limit();
+        self.restart_holders.iter().filter(move |(_, age)| **age <= limit).map(|(unit, _)| unit)
+    }
+}
+
 impl World {
-    /// The other units that hold the restart lock and are not overdue. An ordinary lock ends with its holder's own
-    /// timeouts, but the lock of a snap refresh outlives its hook by up to an hour.
+    /// The other units that hold the restart lock and are not overdue.
     pub(crate) fn units_in_turn(&self) -> impl Iterator<Item = &UnitName> {
-        let limit = TIMEOUTS_MAX * patience(self.etcd.largest_database_bytes.unwrap_or(0));
-        let timely = self.etcd.restart_holders.iter().filter(move |(_, age)| **age <= limit);
-        timely.map(|(unit, _)| unit).filter(|unit| **unit != self.unit)
+        self.etcd.timely_restart_holders().filter(|unit| **unit != self.unit)
     }
 
     /// The unit of this member, if its restart explains why the member does not serve.
@@ -35,8 +48,6 @@ impl World {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::decide::next;
     use crate::decide::rig::worlds::{answer_ports, done, settled, three};

@@ -37,7 +37,7 @@ fn may_have_left_over_secrets(w: &World, access: &AccessList) -> bool {
         Event::Look(hook) => hook == "etcd-client-relation-broken",
         // A full check catches up on the removals that the retry of a failed hook has left out.
         // That hook may have been the one that has ended all requests for `client_access=full`.
-        Event::UpdateStatus => {
+        Event::UpdateStatus | Event::Woken(_) => {
             let has_had_requests = !access.withdrawn.is_empty() || requests::relations(w).next().is_some();
             has_had_requests || w.options.as_ref().is_ok_and(|options| options.access.by_role)
         }

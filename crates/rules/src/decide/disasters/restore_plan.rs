@@ -276,7 +276,7 @@ pub fn swap(w: &World, heard: &Heard, built: &Plan, kept: PathBuf, token: String
         from_nothing: w.host.disk.data == Data::Empty,
         follows_manual_restore: manual_restore::status(w).is_some(),
     };
-    let status = Reason::stopping("Restoring the data", &w.unit);
+    let status = Reason::stopping("Restoring the data");
     let swap = Swap { status, journal, fence: fence(w), hold: hold_after_fence(w) };
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::actions::enforce_swap(w, heard, built.revision, swap.fence != Fence::Needless);

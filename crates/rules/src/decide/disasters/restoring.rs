@@ -130,7 +130,7 @@ fn while_fenced(w: &World) -> Option<Reason> {
     } else if unit == w.unit && w.host.member.restore.is_none() && w.members().is_none() {
         advise!("the restore was rolled back, but needs a quorum to finish: {}", advice::about_quorum(w))
     } else {
-        "if the action was interrupted, that unit's next hook will finish the restore or roll it back".into()
+        "if the action was interrupted, that unit will finish the restore or roll it back".into()
     };
     Some(HealthReason::RestoreUnderWay { unit, remedy }.into())
 }

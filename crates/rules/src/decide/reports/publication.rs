@@ -20,6 +20,7 @@ use super::monitor;
 use crate::decide::certificates::{created_pairs, related_authority};
 use crate::decide::data::ownership;
 use crate::decide::server::{ports, service};
+use crate::event::Event;
 use crate::relations::csr::{self, CsrReplies};
 use crate::relations::{Changes, PairIn, changes, for_joiners};
 use crate::world::{World, versions};
@@ -41,6 +42,15 @@ pub struct Publication {
     /// Workload version: the lowest one that serves. Juju shows one for the whole application, the last that
     /// any unit has set.
     pub version: Option<String>,
+}
+
+/// Whether this run must publish nothing but its status. Without a quorum, the other members may have been stopped by
+/// hand, and any hook on their units would start them. A woken run therefore causes none, unless it finishes interrupted
+/// work or has to report that its own data is damaged.
+pub fn is_withheld(w: &World) -> bool {
+    let Event::Woken(reason) = w.event else { return false };
+    let has_other_members = w.peers.units.values().any(|peer| peer.record.was_member());
+    has_other_members && w.members().is_none() && !reason.finishes_work() && !peers::has_new_damage(w)
 }
 
 /// `token`: a new unique string, in case this run names the unit that starts the cluster.

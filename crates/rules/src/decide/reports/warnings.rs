@@ -89,9 +89,9 @@ pub fn all(w: &World) -> Vec<Warning> {
     all
 }
 
-/// Whether the machine or its etcd shows a cause for a warning.
-pub(crate) fn any_on_machine(host: &Host, etcd: &Etcd, now_s: u64) -> bool {
-    CHECKS.iter().any(|check| match check {
+/// The positions in [`CHECKS`] of the warnings for which the machine or its etcd shows a cause.
+pub(crate) fn on_machine(host: &Host, etcd: &Etcd, now_s: u64) -> impl Iterator<Item = usize> {
+    (0..CHECKS.len()).filter(move |position| match &CHECKS[*position] {
         Check::Machine(warning) => warning(host).is_some(),
         Check::MachineSign { sign, .. } => sign(host, etcd, now_s),
         Check::Full(_) | Check::FullList(_) => false,

@@ -216,6 +216,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         | Step::SwitchChannel(_)
         | Step::StartMonitor(_)
         | Step::RemoveMonitor
+        | Step::StartWaker
         | Step::WriteRevoked(_)
         | Step::CutLog { .. }
         | Step::NoteUnhealthyMembers(_)

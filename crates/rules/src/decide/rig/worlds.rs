@@ -211,6 +211,7 @@ fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
             waiting_log_s: None,
             backups_stopped_s: None,
             monitor: None,
+            waker: Some(etcd_charm_ports::host::DaemonState { is_set_up: true, up_s: Some(1) }),
         },
         inherited: Inherited::default(),
         checks: Checks::default(),

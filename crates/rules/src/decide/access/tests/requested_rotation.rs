@@ -23,7 +23,7 @@ fn only_a_named_client_with_new_credentials_outlasts_the_rotation() {
     assert_eq!(
         progress(&mut cluster),
         "Changing the CA: CA rotation, step 2 of 3: clients have until 2033-05-18 03:53:20 UTC to load their new \
-         certificates; the change continues at the first update-status after that"
+         certificates; the change continues after that"
     );
     cluster.pack("alice");
     cluster.wait(600);

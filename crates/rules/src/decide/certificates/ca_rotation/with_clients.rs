@@ -93,7 +93,7 @@ fn every_unit_says_until_when_and_looks_again_then() {
         let (mut w, ..) = trusting_both(own, 3);
         let until_s = w.now_s + DELAY_S;
         let told = "Changing the CA: step 1 of 3: clients have until 2033-05-18 03:43:20 UTC to load the new CA; \
-            the change continues at the first update-status after that";
+            the change continues after that";
         for _ in 0..2 {
             assert_eq!(awaited(&w).unwrap().to_string(), told);
             assert_eq!(look_again_s(&w), Some(until_s));

@@ -97,6 +97,13 @@ fn owes_its_member(w: &World) -> bool {
         && leaving::is_needed(w)
 }
 
+/// Whether this unit's data is damaged or lost, and its databag does not say so yet.
+pub(super) fn has_new_damage(w: &World) -> bool {
+    let (wanted, published) = (own_record(w), w.own_record());
+    (wanted.damage.is_some() && published.damage.is_none())
+        || (wanted.is_data_lost && !published.is_data_lost)
+}
+
 /// A unit publishes its member once it votes; a member that is briefly down is still a member.
 fn own_record(w: &World) -> UnitRecord {
     let Some(status) = w.own_voter() else {

@@ -24,13 +24,14 @@ pub(crate) struct Scene {
 }
 
 /// The events that make a difference.
-pub(crate) const EVENTS: [fn() -> Event; 6] = [
+pub(crate) const EVENTS: [fn() -> Event; 7] = [
     || Event::Look("config-changed".into()),
     || Event::UpdateStatus,
     || Event::Upgraded,
     || Event::Leaving("cluster-relation-departed".into()),
     || Event::Leaving("stop".into()),
     || Event::Detaching("data-storage-detaching".into()),
+    || Event::Woken(crate::waking::WakeReason::ChangedState),
 ];
 
 #[derive(Debug, Clone)]

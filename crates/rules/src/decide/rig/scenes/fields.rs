@@ -60,7 +60,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             startup_check, no_space, defragmentation,
         }),
         texts!(&w.host.daemons => Daemons {
-            backups, built_in, key_file, waiting_log_s, backups_stopped_s, monitor,
+            backups, built_in, key_file, waiting_log_s, backups_stopped_s, monitor, waker,
         }),
         texts!(&w.host.disk.volume => Volume { mounted, unit, rules, adopted, used, formatting, unused_bytes }),
         texts!(&w.etcd => Etcd {

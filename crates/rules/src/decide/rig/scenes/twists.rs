@@ -63,7 +63,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 47] = [
+pub(super) const TOLD: [Twist; 48] = [
     twist("the cluster has a built-in store by default", |w| {
         w.juju.peers.cluster.is_protected_by_default = true
     }),
@@ -103,6 +103,7 @@ pub(super) const TOLD: [Twist; 47] = [
     }),
     twist("some of a backup service is there", |w| w.host.daemons.backups = Some(BackupService::default())),
     twist("some of a monitor service is there", |w| w.host.daemons.monitor = Some(Default::default())),
+    twist("the waking service is missing", |w| w.host.daemons.waker = None),
     twist("the window for defragmentation is open, and this member needs one", |w| {
         w.etcd.fragmented.extend(w.own_status().map(|own| own.member));
         w.host.software.has_nftables = false;
