@@ -32,7 +32,7 @@ fn digest(model: &Model) -> String {
 #[test]
 fn data_of_another_application_is_neither_started_nor_touched() {
     let home = tempfile::tempdir().unwrap();
-    let model = Model::with_cluster(PRESENT, 1);
+    let model = Model::with_cluster(PRESENT.without_waking(), 1);
     let archive = left_by(&model, "etcd/0", home.path());
     deploy_there(&model, &archive);
     let before = digest(&model);
@@ -68,7 +68,7 @@ fn data_of_another_application_is_neither_started_nor_touched() {
 /// As after a refresh from a revision that kept no owner record.
 #[test]
 fn a_unit_recognizes_its_data_without_the_owner_file() {
-    let model = Model::with_cluster(PRESENT, 3);
+    let model = Model::with_cluster(PRESENT.without_waking(), 3);
     for unit in model.units("etcd") {
         model.shell(&unit, "rm /var/lib/etcd-charm/owner && systemctl stop snap.etcd.etcd");
     }
@@ -105,7 +105,7 @@ mod long {
     /// A neighbour keeps the machine while three applications come and go: with a later snap, a release, and the snap.
     #[test]
     fn a_machine_keeps_the_data_of_a_removed_application_but_neither_its_keys_nor_its_etcd() {
-        let model = Model::new(PRESENT);
+        let model = Model::new(PRESENT.without_waking());
         model.deploy_charm("consumer", "neighbour");
         model.wait_all_idle();
         let on_machine = |line: &str| model.shell("neighbour/0", line);

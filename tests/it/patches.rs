@@ -39,7 +39,7 @@ fn store() -> tempfile::TempDir {
 #[test]
 fn one_action_installs_a_patch_on_all_units_after_a_failed_one() {
     let store = store();
-    let model = with_a_consumer(PRESENT, store.path());
+    let model = with_a_consumer(PRESENT.without_waking(), store.path());
     let writer = Writer::start(&model, "consumer/0");
     let versions =
         || -> Vec<String> { model.units("etcd").iter().map(|unit| version(&model, unit)).collect() };
@@ -100,7 +100,7 @@ fn a_snap_that_fails_is_called_off(model: &Model, installed: &str) {
 #[test]
 fn in_the_upgrade_window_patches_are_installed_automatically() {
     let store = store();
-    let model = Model::with_store(PRESENT, store.path().to_owned());
+    let model = Model::with_store(PRESENT.without_waking(), store.path().to_owned());
     model.make_cluster(2);
     publish(store.path(), "3.5/candidate", 30533);
     let check = || model.check_all().settle(2);

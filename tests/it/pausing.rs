@@ -16,7 +16,7 @@ mod long {
 
     #[test]
     fn a_paused_member_stays_down_while_the_cluster_goes_on() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         let (paused, other) = one_of_two_pauses_is_refused(&model);
         model.make_leader(paused).wait_for(other, Active, &format!("(paused: {paused})"));
         let (health, failure) = model.action(other, &["health"]);
@@ -110,7 +110,7 @@ mod full {
 
     #[test]
     fn three_machines_are_paused_rebooted_and_resumed_in_turn() {
-        let model = Model::with_cluster(BOOTED, 3);
+        let model = Model::with_cluster(BOOTED.without_waking(), 3);
         let writer = Writer::deploy(&model);
         for unit in UNITS {
             model.run_action(unit, &["pause"]);

@@ -35,7 +35,7 @@ fn nothing_forces_a_new_cluster(model: &Model, unit: &str) {
 }
 
 fn a_lost_quorum_is_rebuilt_from_a_survivor(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
+    let model = Model::with_cluster(kind.without_waking(), 3);
     model.deploy_consumer("consumer");
     write_keys(&model);
     let (_, failure) = refused(&model, "etcd/0", &CONFIRMED);
@@ -120,7 +120,7 @@ mod long {
     /// After a power cut no survivor's server answers: only their logs show which has the most recent data.
     #[test]
     fn survivors_that_do_not_answer_are_compared_by_their_logs() {
-        let model = Model::with_cluster(PRESENT, 5);
+        let model = Model::with_cluster(PRESENT.without_waking(), 5);
         write_keys(&model);
         model.kill_machines(["etcd/2", "etcd/3", "etcd/4"]);
         for mute in ["etcd/0", "etcd/1"] {
@@ -155,7 +155,7 @@ mod long {
 
     #[test]
     fn a_survivor_that_was_restarted_is_recovered_too() {
-        let model = Model::with_cluster(PRESENT, 2);
+        let model = Model::with_cluster(PRESENT.without_waking(), 2);
         write_keys(&model);
         model.kill_machines(["etcd/1"]);
         model.shell("etcd/0", "kill -KILL $(systemctl show -p MainPID --value snap.etcd.etcd)");
@@ -195,7 +195,7 @@ mod long {
 
     #[test]
     fn two_units_that_each_serve_alone_both_report_it() {
-        let model = Model::with_cluster(PRESENT, 2);
+        let model = Model::with_cluster(PRESENT.without_waking(), 2);
         write_keys(&model);
         let units = ["etcd/0", "etcd/1"];
         for unit in units {
@@ -222,7 +222,7 @@ mod long {
     /// Its hooks keep failing, since the remaining unit needs its member.
     #[test]
     fn a_departing_unit_that_is_the_only_survivor_is_recovered() {
-        let model = Model::with_cluster(PRESENT, 2);
+        let model = Model::with_cluster(PRESENT.without_waking(), 2);
         let written = Writer::deploy(&model).pause_after(|| model.kill_machines(["etcd/0"]));
         model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
         model.run_action("etcd/1", &CONFIRMED);
@@ -238,7 +238,7 @@ mod long {
     /// quorum.
     #[test]
     fn the_old_majority_does_not_serve_while_the_recovered_unit_is_down() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         write_keys(&model);
         let back = ["etcd/1", "etcd/2"];
         let written = Writer::deploy(&model).pause_after(|| model.kill_machines(back));

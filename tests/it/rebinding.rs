@@ -8,7 +8,7 @@ const UNITS: [&str; 3] = ["etcd/0", "etcd/1", "etcd/2"];
 const HEALTHY: &str = "active Healthy with 3 known peers";
 
 fn cluster(option: &str) -> Model {
-    let model = Model::new(PRESENT);
+    let model = Model::new(PRESENT.without_waking());
     model.deploy_easyrsa();
     model.deploy_etcd_with(3, &["--config", option]);
     model.integrate("etcd", "easyrsa").settle(3);
@@ -184,7 +184,7 @@ mod long {
 
     #[test]
     fn no_member_follows_a_restarted_one_behind_a_firewall_and_binding_back_heals_it() {
-        let model = Model::new(PRESENT);
+        let model = Model::new(PRESENT.without_waking());
         model.deploy_etcd_with(3, &["--config", "certificate_authority=internal"]);
         model.settle(3);
         model.etcdctl("etcd/0", "put kept yes");

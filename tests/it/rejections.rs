@@ -14,7 +14,7 @@ fn pids(model: &Model) -> Vec<String> {
 
 #[test]
 fn a_setting_that_etcd_rejects_restarts_one_member_and_leaves_all_serving() {
-    let model = Model::with_cluster(PRESENT, 3);
+    let model = Model::with_cluster(PRESENT.without_waking(), 3);
     let writer = Writer::deploy(&model);
     model.wait_all_idle();
     let (units, before) = (model.units("etcd"), pids(&model));
@@ -70,7 +70,7 @@ fn take_the_metrics_port(model: &Model, unit: &str) {
 
 #[test]
 fn a_taken_metrics_port_keeps_neither_a_refreshed_member_nor_a_new_one_down() {
-    let model = with_earlier_charm(OLD, 1);
+    let model = with_earlier_charm(OLD.without_waking(), 1);
     take_the_metrics_port(&model, "etcd/0");
     take_the_metrics_port(&model, "easyrsa/0");
     model.deploy_another_etcd("new", &["--to", "0", "--config", "certificate_authority=internal"]);
@@ -93,7 +93,7 @@ mod long {
 
     #[test]
     fn a_departing_member_that_the_quorum_needs_starts_with_the_corrected_option() {
-        let model = Model::with_quick_retries(PRESENT);
+        let model = Model::with_quick_retries(PRESENT.without_waking());
         model.make_cluster(2);
         for unit in model.units("etcd") {
             model.shell(&unit, "echo secret > /var/snap/etcd/common/jwt.key");
@@ -117,7 +117,7 @@ mod long {
 
     #[test]
     fn a_rejected_first_start_an_isolating_setting_and_a_filtered_port_end_with_their_options() {
-        let model = Model::new(PRESENT);
+        let model = Model::new(PRESENT.without_waking());
         model.deploy_etcd_with(3, &["--config", "certificate_authority=internal", "--config", TOKENS]);
         model.wait_for("etcd/0", Blocked, "correct the option");
         model.configure("etcd_settings=tls-max-version=TLS1.2").settle(3);

@@ -56,7 +56,7 @@ fn the_only_unit_is_replaced_without_a_related_authority() {
 /// `remove-unit` without `--force` for a machine that is lost: its own hooks will never run.
 #[test]
 fn the_member_of_a_lost_machine_is_removed_before_its_unit() {
-    let model = cluster(PRESENT, 3);
+    let model = cluster(PRESENT.without_waking(), 3);
     let writer = Writer::start(&model, "consumer/0");
     model.kill_machines(["etcd/2"]);
     model.run(&["remove-unit", "etcd/2", "--no-prompt"]);
@@ -79,7 +79,7 @@ mod long {
     /// Its server runs on the earlier data before any of its hooks does, and while a real member is down.
     #[test]
     fn the_first_member_is_set_back_and_joins_again_while_the_others_keep_their_data() {
-        let model = Model::with_cluster(PRESENT, 1);
+        let model = Model::with_cluster(PRESENT.without_waking(), 1);
         model.shell(
             "etcd/0",
             &format!("systemctl stop {SERVICE}; cp -a {DATA} /root/then; systemctl start {SERVICE}"),

@@ -8,7 +8,7 @@ const UNITS: [&str; 3] = ["etcd/0", "etcd/1", "etcd/2"];
 
 #[test]
 fn only_a_member_that_does_not_return_is_reported_as_a_fault() {
-    let model = Model::with_cluster(SECOND_NEWEST, 3);
+    let model = Model::with_cluster(SECOND_NEWEST.without_waking(), 3);
     open_watches(&model);
     let known = statuses(&model).len();
 

@@ -54,7 +54,7 @@ pub fn fetched_snapshot(model: &Model, unit: &str, home: &tempfile::TempDir, key
 fn a_snapshot_becomes_a_new_cluster(kind: Kind) {
     let count = if kind.has_v2() { 5_000 } else { 100_000 };
     let home = tempfile::tempdir().unwrap();
-    let model = Model::with_cluster(kind, 1);
+    let model = Model::with_cluster(kind.without_waking(), 1);
     assert!(keys(&model, "etcd/0", "put", count, "v"));
     let snapshot = fetched_snapshot(&model, "etcd/0", &home, "v3");
 
@@ -134,7 +134,7 @@ fn the_disk_fills_in_the_middle(model: &Model) {
 /// The leader is not the unit that started the cluster, and the restore is killed half-way.
 fn a_restore_takes_the_whole_cluster_along(kind: Kind) {
     let home = tempfile::tempdir().unwrap();
-    let model = Model::with_cluster(kind, 3);
+    let model = Model::with_cluster(kind.without_waking(), 3);
     let written = Writer::deploy(&model).pause();
     let followers_first = model.failing_action("etcd/1", &["restore"]);
     assert!(followers_first.starts_with("this unit is not the leader"), "{followers_first}");
@@ -245,7 +245,7 @@ fn a_backup_of_v2_keys_comes_back(kind: Kind) {
 #[test]
 fn a_cluster_that_lost_all_data_starts_from_the_store_or_a_snapshot() {
     let home = tempfile::tempdir().unwrap();
-    let model = Model::with_cluster(PRESENT, 1);
+    let model = Model::with_cluster(PRESENT.without_waking(), 1);
     let written = Writer::deploy(&model).pause();
     assert!(keys(&model, "etcd/0", "put", 500, "v"));
     let snapshot = fetched_snapshot(&model, "etcd/0", &home, "v3");

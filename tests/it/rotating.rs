@@ -20,7 +20,7 @@ const COMMON: &str = "/var/snap/etcd/common";
 const SAVED: &str = "/root/saved";
 
 fn saved_keys_are_useless_after_rotate_ca(kind: Kind) {
-    let model = Model::new(kind);
+    let model = Model::new(kind.without_waking());
     model.deploy_etcd_with(3, &["--config", "certificate_authority=internal"]);
     model.settle(3);
     let writer = Writer::deploy(&model);
@@ -45,7 +45,7 @@ fn saved_keys_are_useless_after_rotate_ca(kind: Kind) {
 /// The client port of etcd 3.4 trusts the server's own certificate, and easyrsa keeps the keys that it has created.
 #[test]
 fn saved_keys_from_easyrsa_stay_useless_after_rotate_ca_on_etcd_3_4() {
-    let model = Model::with_cluster(OLD_ETCD, 3);
+    let model = Model::with_cluster(OLD_ETCD.without_waking(), 3);
     let alice = NamedClient::start(&model, &addresses(&model));
     let leader = &model.leader();
     save_keys(&model, leader);

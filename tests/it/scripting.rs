@@ -42,7 +42,7 @@ fn a_read_only_directory_is_a_warning_in_the_same_hook(model: &Model) {
 
 #[test]
 fn the_applications_status_follows_its_units_after_a_reboot_and_an_attached_resource() {
-    let model = cluster(PRESENT, 3, &[]);
+    let model = cluster(PRESENT.without_waking(), 3, &[]);
     model.run(&["model-config", "update-status-hook-interval=60m"]);
     model.settle(3);
     a_machine_that_returns_wakes_the_others(&model);

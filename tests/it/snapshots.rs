@@ -51,7 +51,7 @@ with ThreadPoolExecutor() as pool:
 const V2: [&str; 2] = ["snapshot", "keys-version=v2"];
 
 fn the_v2_store_is_saved_where_there_is_one(kind: Kind) {
-    let model = Model::with_cluster(kind, 1);
+    let model = Model::with_cluster(kind.without_waking(), 1);
     let refused = || model.action("etcd/0", &V2).1.unwrap_or_else(|| panic!("there is something to save"));
     assert!(
         refused().starts_with("keys-version: v2 cannot be saved: the v2 store is disabled; "),
@@ -169,14 +169,14 @@ mod long {
 
     #[test]
     fn a_large_snapshot_takes_little_memory() {
-        let model = Model::with_cluster(PRESENT, 1);
+        let model = Model::with_cluster(PRESENT.without_waking(), 1);
         let begun = Instant::now();
         fill(&model, 0..VALUES, NOISE);
         eprintln!("filled in {:.1?}", begun.elapsed());
 
-        // The largest size of the action so far, checked ten times a second. The backup service has the same name.
+        // The largest size of the action so far, checked ten times a second. The charm's services have the same name.
         let watch = "while [ ! -e /tmp/over ]; do \
-                   for p in $(pgrep -a -x dispatch | grep -v ' backups$' | cut -d ' ' -f 1); do \
+                   for p in $(pgrep -a -x dispatch | grep -vE ' (backups|wake)$' | cut -d ' ' -f 1); do \
                      grep VmHWM /proc/$p/status; \
                    done; sleep 0.1; \
                  done 2>/dev/null | sort -n -k 2 | tail -n 1";

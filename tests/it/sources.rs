@@ -209,7 +209,7 @@ mod long {
         let folder = folder();
         let made = [("3.4", "old"), ("3.5", "new")].map(|(track, note)| release(track, note, folder.path()));
         let broken = broken_release(folder.path());
-        let model = Model::with_quick_retries(OLD);
+        let model = Model::with_quick_retries(OLD.without_waking());
         model.deploy_easyrsa();
         model.wait_idle("easyrsa");
         bring(&model, folder.path(), "easyrsa/0");
@@ -250,7 +250,7 @@ mod long {
             .map(|(track, note)| options("/srv", &release(track, note, folder.path())));
         let broken = options("/srv", &broken_release(folder.path()));
         let wrong = [first[0].clone(), format!("source-sum={}", "0".repeat(64))];
-        let model = Model::with_quick_retries(PRESENT);
+        let model = Model::with_quick_retries(PRESENT.without_waking());
         model.deploy_easyrsa();
         deploy(&model, 1, &first);
         model.wait_all_blocked("Cannot install etcd: cannot copy /srv/etcd-v3.5-first.tar.gz: No such file");

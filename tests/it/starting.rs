@@ -55,7 +55,7 @@ fn a_snap_that_is_mounted_late_is_waited_for(model: &Model) {
 /// Juju's own machine agent sets snapd's proxies at each start, and a subordinate may set anything.
 #[test]
 fn snapd_settings_changed_by_others_are_corrected_and_their_own_stay() {
-    let model = Model::with_cluster(PRESENT, 1);
+    let model = Model::with_cluster(PRESENT.without_waking(), 1);
     let writer = Writer::deploy(&model);
     let proxy = "http://10.0.0.9:3128";
     model.run(&["config", "etcd", &format!("snap_proxy={proxy}"), "snapd_refresh=4:00-7:00"]);
@@ -101,7 +101,7 @@ mod long {
     /// recovers without help once it is repaired.
     #[test]
     fn a_server_that_keeps_exiting_is_reported_until_it_runs() {
-        let model = Model::with_cluster(PRESENT, 1);
+        let model = Model::with_cluster(PRESENT.without_waking(), 1);
         a_server_that_hangs_in_its_start_is_reported(&model);
         let writer = Writer::deploy(&model);
         model.etcdctl("etcd/0", "put kept here");

@@ -45,7 +45,7 @@ pub fn settle_there(model: &Model, unit: &str) {
 }
 
 fn data_lives_and_moves_with_its_storage(kind: Kind) {
-    let model = Model::new(kind);
+    let model = Model::new(kind.without_waking());
     model.deploy_easyrsa();
     model.deploy_etcd_with(1, &["--storage", "data=loop,1G"]);
     model.integrate("etcd", "easyrsa");
@@ -173,7 +173,7 @@ fn a_new_volume_that_reads_as_random_bytes_is_formatted() {
 
 #[test]
 fn storage_without_a_device_is_awaited_unless_it_has_the_data() {
-    let model = Model::new(PRESENT);
+    let model = Model::new(PRESENT.without_waking());
     model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
     model.settle(1);
     model.etcdctl("etcd/0", "put kept yes");
@@ -242,7 +242,7 @@ fn digest_of(image: &str) -> String {
 
 #[test]
 fn storage_with_foreign_content_is_left_alone() {
-    let model = Model::with_cluster(PRESENT, 1);
+    let model = Model::with_cluster(PRESENT.without_waking(), 1);
     model.etcdctl("etcd/0", "put kept yes");
     // Added to a running member: its data moves there, and back again before the storage is detached.
     model.run(&["add-storage", "etcd/0", "data=loop,1G"]);
@@ -300,7 +300,7 @@ const COPYING: &str = "test -d /media/etcd/data/.member.partial";
 
 #[test]
 fn data_moves_to_storage_under_a_writer_even_if_hooks_are_killed() {
-    let model = Model::with_quick_retries(PRESENT);
+    let model = Model::with_quick_retries(PRESENT.without_waking());
     model.make_cluster(3);
     model.make_consumer("consumer");
     let before = model.member_ids("etcd/0");
@@ -375,7 +375,7 @@ mod long {
     /// As the Python charm leaves it: an unlabelled file system, mounted by an operator's own fstab line.
     #[test]
     fn a_file_system_that_was_mounted_before_is_adopted() {
-        let model = Model::with_cluster(PRESENT, 1);
+        let model = Model::with_cluster(PRESENT.without_waking(), 1);
         let writer = Writer::deploy(&model);
         model.etcdctl("etcd/0", "put kept yes");
         model.run(&["add-storage", "etcd/0", "data=loop,1G"]);

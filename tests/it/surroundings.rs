@@ -15,7 +15,7 @@ fn without_a_store_the_status_names_each_snap_that_snapd_lacks() {
             mkdir -p s/meta; printf 'name: %s\\nversion: \"1\"\\ntype: %s\\n' ${snap%:*} ${snap#*:} > s/meta/snap.yaml
             mksquashfs s ${snap%:*}.snap -quiet -no-progress -no-xattrs; done";
     run_script(folder.path(), script, &[]);
-    let model = Model::with_store(PRESENT, folder.path().to_owned());
+    let model = Model::with_store(PRESENT.without_waking(), folder.path().to_owned());
     let etcd = format!("etcd={}", given_in("JUJU_SIM_SNAPS", "etcd/3.5/stable.snap").display());
     model.deploy_etcd_with(1, &[&ALONE[..], &["--resource", &etcd]].concat());
     model.wait_all_blocked(
@@ -39,7 +39,7 @@ pub fn sandbox(model: &Model) -> Option<String> {
 fn a_release_starts_with_as_much_of_its_sandbox_as_the_machine_allows() {
     let folder = folder();
     let [first, other] = ["first", "other"].map(|note| options("/srv", &release("3.5", note, folder.path())));
-    let model = Model::new(PRESENT);
+    let model = Model::new(PRESENT.without_waking());
     let refuse = |names: &str| {
         model.shell("etcd/0", &format!("mkdir -p /etc/juju-sim; echo {names} > /etc/juju-sim/refused-mounts"))
     };
@@ -70,7 +70,7 @@ fn a_release_starts_with_as_much_of_its_sandbox_as_the_machine_allows() {
 
 #[test]
 fn a_member_stays_where_it_is_in_the_hooks_of_a_relation_across_models() {
-    let model = Model::with_cluster(PRESENT, 1);
+    let model = Model::with_cluster(PRESENT.without_waking(), 1);
     model.make_consumer("consumer");
     model.wait_all_idle();
     model.run(&["lab", "cross-model", model.exec("etcd/0", "relation-ids db").trim()]);
@@ -92,7 +92,7 @@ fn a_member_stays_where_it_is_in_the_hooks_of_a_relation_across_models() {
 
 #[test]
 fn the_next_check_makes_up_for_a_hook_that_failed_at_once_and_was_skipped() {
-    let model = Model::new(PRESENT);
+    let model = Model::new(PRESENT.without_waking());
     model.deploy_etcd_with(1, &ALONE);
     model.settle(1);
     model.check_all().check_all();

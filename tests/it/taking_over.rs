@@ -18,7 +18,7 @@ on_kinds!(a_running_cluster_is_taken_over_and_keeps_running: OLD; PRESENT);
 /// With Juju 2.9 and 3.6 the leader settings describe the cluster. On one the leader is refreshed last, on
 /// the other first.
 fn a_running_cluster_is_taken_over_and_keeps_running(kind: Kind) {
-    let model = with_earlier_charm(kind, 3);
+    let model = with_earlier_charm(kind.without_waking(), 3);
     model.make_consumer("consumer");
     let units = model.units("etcd");
     model.wait_all_idle();
@@ -96,7 +96,7 @@ const MAKE_PUBLIC: &str = r#"ip address add 203.0.113.7/32 dev lo && cd /var/lib
 /// Such a unit has published nothing to peers. Its authority is the real EasyRSA.
 #[test]
 fn clients_of_a_unit_that_was_always_alone_see_only_the_listed_changes() {
-    let model = Model::new(OLD_ETCD);
+    let model = Model::new(OLD_ETCD.without_waking());
     model.deploy_real_easyrsa("easyrsa");
     model.deploy_charm("earlier-etcd", "etcd");
     model.wait_all_blocked("Missing relation");
@@ -126,7 +126,7 @@ fn clients_of_a_unit_that_was_always_alone_see_only_the_listed_changes() {
 /// An earlier revision of this charm kept its own files where etcd may write.
 #[test]
 fn files_of_an_earlier_revision_are_moved_once_and_ignored_afterwards() {
-    let model = Model::with_quick_retries(PRESENT);
+    let model = Model::with_quick_retries(PRESENT.without_waking());
     model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
     model.settle(1);
     let own = "cd /var/lib/etcd-charm && sha256sum request.json snapd-options && stat -c %a . request.json";
@@ -250,7 +250,7 @@ fn assert_nothing_is_left(model: &Model, unit: &str) {
 /// In the middle of a cluster's life, nobody starts a server that was stopped on purpose.
 #[test]
 fn after_a_takeover_nothing_restarts_a_stopped_server() {
-    let model = with_earlier_charm(OLD, 1);
+    let model = with_earlier_charm(OLD.without_waking(), 1);
     take_over(&model);
     model.settle(1);
     assert_nothing_is_left(&model, "etcd/0");

@@ -8,7 +8,7 @@ const UNIT: &str = "etcd/0";
 
 #[test]
 fn an_option_that_is_reset_under_juju_4_0_takes_effect_in_the_next_update_status() {
-    let model = cluster(NEWEST, 1, &["port=2479"]);
+    let model = cluster(NEWEST.without_waking(), 1, &["port=2479"]);
     model.settle(1);
     // The first check is the daily one, and the second prepares the fast path.
     for _ in 0..2 {
@@ -27,7 +27,7 @@ fn an_option_that_is_reset_under_juju_4_0_takes_effect_in_the_next_update_status
 fn a_key_is_used_as_soon_as_it_is_granted_and_each_unreadable_secret_has_its_remedy() {
     let home = tempfile::tempdir().unwrap();
     let recipient = run_script(home.path(), "age-keygen -o key 2>/dev/null; age-keygen -y key", &[]);
-    let model = cluster(PRESENT, 1, &[&format!("backup_recipients={}", recipient.trim())]);
+    let model = cluster(PRESENT.without_waking(), 1, &[&format!("backup_recipients={}", recipient.trim())]);
     model.settle(1);
     let key = format!("key#file={}", home.path().join("key").display());
     let secret = model.run(&["add-secret", "backup-key", &key]);

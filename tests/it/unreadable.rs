@@ -7,7 +7,7 @@ use crate::{NEWEST, on_kinds};
 on_kinds!(a_relation_that_cannot_be_read_delays_nothing_else: NEWEST; PRESENT);
 
 fn a_relation_that_cannot_be_read_delays_nothing_else(kind: Kind) {
-    let model = Model::with_cluster(kind, 1);
+    let model = Model::with_cluster(kind.without_waking(), 1);
     model.deploy_consumer("consumer");
     model.deploy_consumer("lost");
     model.settle(1);
@@ -49,7 +49,7 @@ fn a_relation_that_cannot_be_read_delays_nothing_else(kind: Kind) {
 /// Juju 4 deletes it at once if the application's last unit is blocked.
 #[test]
 fn a_unit_leaves_although_its_peer_relation_is_gone() {
-    let model = Model::new(NEWEST);
+    let model = Model::new(NEWEST.without_waking());
     model.deploy_etcd(1);
     model.wait_all_blocked("Missing relation");
     let peers = model.exec("etcd/0", "relation-ids cluster");

@@ -60,7 +60,7 @@ pub fn version(model: &Model, unit: &str) -> String {
 fn a_cluster_upgrades_under_load_after_a_version_that_does_not_start() {
     let store = tempfile::Builder::new().prefix("store-").tempdir().unwrap();
     store_with_a_broken_version(store.path(), ENDS);
-    let model = with_a_consumer(OLD, store.path());
+    let model = with_a_consumer(OLD.without_waking(), store.path());
     let writer = Writer::start(&model, "consumer/0");
 
     model.configure("channel=3.5/stable");
@@ -113,7 +113,7 @@ fn the_application_is_removed_with_its_data_and_its_client(model: &Model) {
 fn a_version_that_wrote_data_but_does_not_serve_is_rolled_back() {
     let store = tempfile::Builder::new().prefix("store-").tempdir().unwrap();
     store_with_a_broken_version(store.path(), SERVES_NOBODY);
-    let model = with_a_consumer(OLD, store.path());
+    let model = with_a_consumer(OLD.without_waking(), store.path());
     let writer = Writer::start(&model, "consumer/0");
     let members = || model.etcdctl("etcd/1", "member list");
     let before = members();
@@ -136,7 +136,7 @@ fn a_version_that_wrote_data_but_does_not_serve_is_rolled_back() {
 
 #[test]
 fn an_upgrade_keeps_the_writes_that_snap_revert_has_discarded() {
-    let model = crate::backups::cluster(crate::PRESENT, 1, &[]);
+    let model = crate::backups::cluster(crate::PRESENT.without_waking(), 1, &[]);
     model.settle(1);
     // No hook runs between these commands, so the previous revision is still installed.
     model.shell("etcd/0", "snap refresh etcd --channel=3.5/candidate");
@@ -178,7 +178,7 @@ fn follows_within_its_minor(model: &Model) {
 /// snapd continues without the hook, and so does its stand-in.
 #[test]
 fn a_cluster_upgrades_even_if_hooks_are_killed_half_way() {
-    let model = Model::with_quick_retries(OLD);
+    let model = Model::with_quick_retries(OLD.without_waking());
     model.make_cluster(3);
     let writer = Writer::deploy(&model);
     let old = model.shell("etcd/0", "readlink /snap/etcd/current").trim().to_owned();
@@ -235,7 +235,7 @@ install /run/snap /usr/local/sbin/snap"#;
     /// snapd would stop etcd/0 at any moment, and two members have no quorum without it.
     #[test]
     fn no_voter_leaves_while_snapd_continues_a_refresh_without_its_hook() {
-        let model = Model::with_quick_retries(OLD);
+        let model = Model::with_quick_retries(OLD.without_waking());
         model.make_cluster(3);
         let writer = Writer::deploy(&model);
         model.shell("etcd/0", SLOW_STORE);
@@ -262,7 +262,7 @@ install /run/snap /usr/local/sbin/snap"#;
     fn a_member_on_storage_is_rolled_back_although_its_machine_loses_power() {
         let store = tempfile::Builder::new().prefix("store-").tempdir().unwrap();
         store_with_a_broken_version(store.path(), SERVES_NOBODY);
-        let model = with_a_consumer(OLD, store.path());
+        let model = with_a_consumer(OLD.without_waking(), store.path());
         model.run(&["add-storage", "etcd/0", "data=loop,1G"]);
         settle_there(&model, "etcd/0");
         let (members, writer) = (model.member_ids("etcd/1"), Writer::start(&model, "consumer/0"));

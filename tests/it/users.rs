@@ -11,7 +11,7 @@ const TOLD: &str = "blocked etcd's users and roles are on, and the charm's user 
 const TURN_ON: [&str; 3] = ["user add root:secret", "user grant-role root root", "auth enable"];
 
 fn the_users_of_an_operator_do_not_lock_the_charm_out(kind: Kind) {
-    let model = Model::with_cluster(kind, 2);
+    let model = Model::with_cluster(kind.without_waking(), 2);
     model.make_consumer("consumer");
     let (user, writer) = (model.identity("consumer/0"), Writer::start(&model, "consumer/0"));
     model.etcdctl("etcd/0", "put before 1");
@@ -46,7 +46,7 @@ fn an_action_that_needs_no_users_reads_none(model: &Model) {
 /// Until it has a pair of its own, the charm uses the shared one.
 #[test]
 fn a_refreshed_unit_that_etcds_users_lock_out_says_how_to_let_it_in() {
-    let model = with_earlier_charm(PRESENT, 1);
+    let model = with_earlier_charm(PRESENT.without_waking(), 1);
     let by_hand = "cd /var/snap/etcd/common && timeout 60 etcd.etcdctl --cacert ca.crt --cert client.crt --key client.key \
          --endpoints https://$(hostname -I | cut -d' ' -f1):2379";
     let etcdctl = |words: &str| model.shell("etcd/0", &format!("{by_hand} {words}"));

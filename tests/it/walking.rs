@@ -7,7 +7,7 @@
 
 use crate::OLD;
 use crate::restoring::v2_key;
-use crate::sim::{Model, RESTART_MS, Writer};
+use crate::sim::{Kind, Model, RESTART_MS, Writer};
 use crate::sources::{bring, folder, options, set, upstream};
 use crate::taking_over::{take_over, with_earlier_charm};
 use crate::upgrading::version;
@@ -44,8 +44,8 @@ pub fn assert_on(model: &Model, channel: &str) {
 }
 
 /// Taken over from the Python charm, with a client.
-fn left_on_3_4() -> Model {
-    let model = with_earlier_charm(OLD, 3);
+fn left_on_3_4(kind: Kind) -> Model {
+    let model = with_earlier_charm(kind, 3);
     for change in ["-X PUT -d value=old", "-X DELETE"] {
         model.shell(
             "etcd/0",
@@ -93,7 +93,7 @@ mod long {
         let folder = folder();
         let release = |&channel| (channel, options("/srv", &upstream(channel, folder.path())));
         let releases = Vec::from_iter(UPGRADE_PATH[1..].iter().map(release));
-        let model = left_on_3_4();
+        let model = left_on_3_4(OLD);
         let writer = Writer::start(&model, "consumer/0");
         let before = model.member_ids("etcd/0");
         move_to(&model, "3.5/stable");
@@ -130,7 +130,7 @@ mod long {
     /// the snap.
     #[test]
     fn machines_die_on_the_way_from_3_4_to_the_newest_etcd() {
-        let model = left_on_3_4();
+        let model = left_on_3_4(OLD.without_waking());
         let writer = Writer::start(&model, "consumer/0");
         move_while_it_dies(&model, "3.5/stable", "etcd/0");
         replace_two_members_on_an_early_3_5(&model);
@@ -172,7 +172,7 @@ mod long {
 /// remaining member is not the first one.
 #[test]
 fn keys_in_the_v2_store_are_left_to_the_operator() {
-    let model = Model::with_cluster(OLD, 2);
+    let model = Model::with_cluster(OLD.without_waking(), 2);
     model.remove_units(&["etcd/0"], 1);
     let unit = "etcd/1";
     let old_store = |what: &str| v2_key(&model, unit, what);
