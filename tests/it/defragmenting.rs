@@ -214,7 +214,7 @@ mod long {
 
     fn a_busy_member_shrinks_and_keeps_voting(kind: Kind) {
         // Before 3.6, etcd shortens its log only at a raft snapshot.
-        let model = &crate::backups::cluster(kind, 3, &["snapshot_count=500"]);
+        let model = &crate::backups::cluster(kind.without_waking(), 3, &["snapshot_count=500"]);
         model.settle(3);
         fragment_for_one_unit(model);
         let watch = format!(
@@ -245,7 +245,7 @@ mod long {
     }
 
     fn a_member_comes_back_from_an_interrupted_defragmentation(kind: Kind) {
-        let model = &Model::with_cluster(kind, 3);
+        let model = &Model::with_cluster(kind.without_waking(), 3);
         fragment_for_one_unit(model);
         let writer = Writer::deploy(model);
 
@@ -256,8 +256,7 @@ mod long {
         model.check_all().settle(3);
         assert!(database_mib(model, UNIT) >= UNUSED_MIB, "the window has tried the member twice");
         assert!(model.shown(UNIT).contains("not defragmented in defrag_window: cannot defragment etcd/1"));
-        model.run(&["config", "etcd", "--reset", "defrag_window"]);
-        model.settle(3);
+        model.reset("defrag_window").settle(3);
         model.shell(UNIT, &format!("rm {LAST_ATTEMPT}"));
 
         let held = hold_in_window(model);

@@ -9,7 +9,7 @@ on_kinds!(three_units_form_a_cluster_without_update_status: NEWEST; ALL; full: O
 
 /// The unit then also gets the wrong input that needs no second unit.
 fn one_unit_is_related_to_the_authority_before_it_is_up(kind: Kind) {
-    let model = Model::new(kind);
+    let model = Model::new(kind.without_waking());
     model.deploy_etcd(1);
     model.deploy_real_easyrsa("easyrsa");
     model.integrate("etcd", "easyrsa").settle(1);
@@ -35,7 +35,7 @@ fn a_wrong_option_blocks_and_is_mended(model: &Model) {
 
 /// One cluster serves all checks of a new one. The last of them kills its machines.
 fn three_units_form_a_cluster_without_update_status(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
+    let model = Model::with_cluster(kind.without_waking(), 3);
     the_members_are_up_and_know_each_other(&model, kind);
     keys_are_private(&model);
     a_healthy_check_costs_one_tool_call(&model);

@@ -65,7 +65,7 @@ pub fn a_member_with_other_data_is_named_and_replaced(model: &Model) {
 
 /// No earlier comparison has recorded the difference, so the rolling restart itself must find it.
 fn a_changed_byte_is_found_before_any_stop(kind: Kind) -> Model {
-    let model = Model::with_cluster(kind, 3);
+    let model = Model::with_cluster(kind.without_waking(), 3);
     let server_pids = || Vec::from_iter(model.units("etcd").iter().map(|unit| model.server_pid(unit)));
     let before = server_pids();
     use_up_replacement(&model, "etcd/2");
@@ -96,7 +96,7 @@ mod long {
     use crate::{NEXT, OLD, PRESENT};
 
     fn cluster(kind: Kind, units: u32) -> Model {
-        let model = crate::backups::cluster(kind, units, &[]);
+        let model = crate::backups::cluster(kind.without_waking(), units, &[]);
         model.settle(units as usize);
         model
     }

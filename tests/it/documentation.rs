@@ -238,7 +238,8 @@ struct Reader {
 impl Reader {
     fn new(start: Start) -> Reader {
         let is_old = matches!(start, Start::OneOldUnit | Start::OnePackagedUnit | Start::OneEarlierUnit);
-        let kind = Kind { juju: PRESENT.juju, ..if is_old { OLD } else { PRESENT } };
+        // Pages stage faults, and show the exact output of the command that repairs them.
+        let kind = Kind { juju: PRESENT.juju, ..if is_old { OLD } else { PRESENT } }.without_waking();
         let model = match start {
             Start::Nothing | Start::Demo | Start::PlainEtcd => Model::with_quick_retries(kind),
             Start::OneUnit | Start::OneOldUnit => Model::with_cluster(kind, 1),

@@ -7,7 +7,7 @@ use crate::walking::{assert_on, move_to};
 
 #[test]
 fn a_cluster_goes_from_3_7_to_3_5_and_back_under_a_writer() {
-    let model = Model::with_cluster(Kind { channel: "3.7/stable", ..crate::PRESENT }, 3);
+    let model = Model::with_cluster(Kind { channel: "3.7/stable", ..crate::PRESENT }.without_waking(), 3);
     model.run(&["model-config", "update-status-hook-interval=60m"]);
     // The lowest unit switches first, so the action must wake it.
     model.make_leader("etcd/2").make_consumer("consumer");
@@ -61,7 +61,7 @@ mod long {
     /// The cluster has not adopted the new version, so no preparation is needed.
     #[test]
     fn an_upgrade_that_has_reached_only_one_unit_is_called_off() {
-        let model = Model::with_cluster(OLD, 2);
+        let model = Model::with_cluster(OLD.without_waking(), 2);
         let writer = Writer::deploy(&model);
         for (old, new) in crate::UPGRADE_PATH.iter().zip(&crate::UPGRADE_PATH[1..]) {
             move_to(&model, old);

@@ -101,7 +101,7 @@ const COPYING: &str = "test -d /var/snap/etcd/current/.member.partial";
 /// In clusters that were started with etcd 2, the Python charm leaves the data where etcd 2 kept it.
 #[test]
 fn the_python_charms_data_in_another_directory_is_moved_back() {
-    let model = taking_over::with_earlier_charm(OLD, 1);
+    let model = taking_over::with_earlier_charm(OLD.without_waking(), 1);
     model.shell(
         "etcd/0",
         &format!(
@@ -128,7 +128,7 @@ mod long {
 
     #[test]
     fn data_is_moved_back_one_member_at_a_time_even_if_hooks_are_killed() {
-        let model = Model::with_quick_retries(PRESENT);
+        let model = Model::with_quick_retries(PRESENT.without_waking());
         model.make_cluster(3);
         model.make_consumer("consumer");
         // A hook would start etcd while it is being moved.
@@ -153,7 +153,7 @@ mod long {
 
     #[test]
     fn moved_data_is_served_in_place_and_then_moved_back() {
-        let model = Model::with_cluster(PRESENT, 1);
+        let model = Model::with_cluster(PRESENT.without_waking(), 1);
         moves_data(&model, "etcd/0");
         answers(&model, "etcd/0");
         model.etcdctl("etcd/0", "put after move");

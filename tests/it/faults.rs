@@ -2,16 +2,21 @@
 //! which only `make faults` runs.
 
 use crate::PRESENT;
-use crate::sim::{Model, Writer};
+use crate::sim::{Kind, Model, Writer};
 
 mod long;
 
 /// An election, and the time that clients take to switch to another member.
 const GAP_MS: u64 = 8000;
 
-/// A cluster, and a client's unit with credentials for it.
+/// A cluster in which no woken run disturbs a staged fault.
 fn cluster(units: u32) -> Model {
-    let model = Model::with_cluster(PRESENT, units);
+    cluster_of(PRESENT.without_waking(), units)
+}
+
+/// A cluster, and a client's unit with credentials for it.
+fn cluster_of(kind: Kind, units: u32) -> Model {
+    let model = Model::with_cluster(kind, units);
     model.make_consumer("consumer");
     model.wait_all_idle();
     model
@@ -61,7 +66,7 @@ fn the_raft_leader_is_cut_off_for_longer_than_an_election() {
 
 #[test]
 fn all_machines_lose_their_power_under_a_writer() {
-    let model = cluster(3);
+    let model = cluster_of(PRESENT, 3);
     let units = model.units("etcd");
     let writer = Writer::start(&model, "consumer/0");
     model.kill_machines(&units);

@@ -62,7 +62,7 @@ fn attach_plain_snapshot(model: &Model, unit: &str, login: &str) {
 #[test]
 fn the_old_cluster_accepts_no_write_unless_the_restore_is_undone() {
     let home = tempfile::tempdir().unwrap();
-    let model = Model::with_cluster(PRESENT, 3);
+    let model = Model::with_cluster(PRESENT.without_waking(), 3);
     assert!(keys(&model, "etcd/0", "put", 200, "old-"));
     model.attach(&format!("snapshot={}", fetched_snapshot(&model, "etcd/0", &home, "v3"))).settle(3);
     assert!(keys(&model, "etcd/0", "put", 300, "new-"));
@@ -147,7 +147,7 @@ mod long {
 
     #[test]
     fn a_restore_of_two_units_accepts_no_write_while_a_new_leader_can_undo_it() {
-        let model = Model::with_cluster(PRESENT, 2);
+        let model = Model::with_cluster(PRESENT.without_waking(), 2);
         attach_plain_snapshot(&model, "etcd/0", "");
         model.settle(2);
         model.etcdctl("etcd/0", "put after saving");
@@ -164,7 +164,7 @@ mod long {
 
     #[test]
     fn a_snapshot_with_users_on_takes_all_units_along() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         assert!(keys(&model, "etcd/0", "put", 200, "old-"));
         for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
             model.etcdctl("etcd/0", words);
@@ -184,7 +184,7 @@ mod long {
 
     #[test]
     fn a_snapshot_above_the_quota_waits_for_a_larger_one() {
-        let model = Model::with_cluster(PRESENT, 1);
+        let model = Model::with_cluster(PRESENT.without_waking(), 1);
         model.harm("etcd/0", "head -c 600000 /dev/urandom | base64 >/root/value");
         (0..12).for_each(|key| drop(model.etcdctl("etcd/0", &format!("put large/{key} </root/value"))));
         attach_plain_snapshot(&model, "etcd/0", "");
@@ -203,7 +203,7 @@ mod long {
 
     #[test]
     fn the_survivor_of_a_fenced_cluster_is_recovered_and_then_disarmed() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         attach_plain_snapshot(&model, "etcd/0", "");
         model.settle(3);
         assert!(keys(&model, "etcd/0", "put", 200, "new-"));
@@ -230,7 +230,7 @@ mod long {
 
     #[test]
     fn a_quorum_that_returns_during_a_recovery_keeps_its_writes() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         let others = ["etcd/1", "etcd/2"];
         for unit in others {
             model.harm(

@@ -22,7 +22,7 @@ const HELD: &str = "waiting Waiting for the old members on ";
 /// A cluster whose leader, etcd/0, has a snapshot from before the last write.
 fn with_discarded_write(kind: Kind, units: u32) -> Model {
     let home = tempfile::tempdir().unwrap();
-    let model = Model::with_cluster(kind, units);
+    let model = Model::with_cluster(kind.without_waking(), units);
     model.etcdctl("etcd/0", "put /state saved");
     model.attach(&format!("snapshot={}", fetched_snapshot(&model, "etcd/0", &home, "v3")));
     model.settle(units as usize);

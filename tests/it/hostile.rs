@@ -238,7 +238,7 @@ const PEER_CUT_OFF: Rows = &[
 #[test]
 fn every_action_answers_where_nothing_could_be_installed() {
     let no_store = tempfile::tempdir().unwrap();
-    let model = Model::with_store(PRESENT, no_store.path().to_owned());
+    let model = Model::with_store(PRESENT.without_waking(), no_store.path().to_owned());
     model.deploy_etcd(1);
     model.wait_all_blocked("");
     let before = files(&model);
@@ -252,7 +252,7 @@ fn every_action_answers_where_nothing_could_be_installed() {
 
 #[test]
 fn every_action_answers_on_a_cluster_in_trouble() {
-    let model = Model::with_cluster(PRESENT, 3);
+    let model = Model::with_cluster(PRESENT.without_waking(), 3);
     await_health(&model, "etcd/0", "ok");
     // Without a segment in the change log, list-changes reads nothing and so needs no space.
     store(&model, "/before/full yes");

@@ -9,7 +9,7 @@ on_kinds!(certificates_come_from_the_application_itself: OLD; ALL);
 const COMMON: &str = "/var/snap/etcd/common";
 
 fn certificates_come_from_the_application_itself(kind: Kind) {
-    let model = Model::with_quick_retries(kind);
+    let model = Model::with_quick_retries(kind.without_waking());
     model.deploy_etcd(1);
     model.wait_all_blocked("Missing relation");
     assert_as_documented(&model, "etcd/0", "A missing relation");

@@ -114,7 +114,7 @@ mod long {
 
     #[test]
     fn kubernetes_accepts_writes_through_a_scheduled_defragmentation() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         defragmenting::fragment(&model);
         let kubernetes = Kubernetes::deploy(&model);
         let before = kubernetes.refusals().len();
@@ -129,7 +129,7 @@ mod long {
 
     #[test]
     fn kubernetes_fills_its_quota_and_accepts_writes_again_without_an_operator() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         for unit in model.units("etcd") {
             model.shell(&unit, "mkdir /srv/backups");
         }
@@ -154,7 +154,7 @@ mod long {
     /// of them to the end.
     #[test]
     fn kubernetes_stays_right_through_the_life_of_a_cluster() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         let mut kubernetes = Kubernetes::deploy(&model);
         model.add_units(2).settle(5);
         kubernetes.judge("scaling out", 5);

@@ -28,7 +28,7 @@ fn a_voter_leaves_a_cluster_that_grants_no_lock(model: &Model) {
 
 #[test]
 fn the_lock_of_a_hook_that_was_killed_after_its_restart_is_released() {
-    let model = Model::with_quick_retries(PRESENT);
+    let model = Model::with_quick_retries(PRESENT.without_waking());
     model.make_cluster(2);
     let due = "test -e /var/lib/etcd-charm/restart-due";
     let old = format!("test -d /proc/{}", model.server_pid("etcd/1").trim());
@@ -55,7 +55,7 @@ mod long {
 
     #[test]
     fn no_client_keeps_members_from_restarting_and_a_missing_unit_is_named() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         let writer = Writer::deploy(&model);
         // Written without a lease, it would stay forever.
         model.etcdctl("etcd/0", &format!("put {RESTART} etcd/1"));

@@ -60,7 +60,7 @@ const WITHOUT_LOG: &str = "systemctl stop snap.etcd.etcd && rm -r /var/snap/etcd
 
 #[test]
 fn a_member_with_damaged_data_is_replaced_at_most_once_a_day() {
-    let model = Model::with_cluster(PRESENT, 3);
+    let model = Model::with_cluster(PRESENT.without_waking(), 3);
     let writer = Writer::deploy(&model);
     a_deleted_database_is_written_again(&model);
     model.harm("etcd/1", OVERWRITTEN);
@@ -113,7 +113,7 @@ mod long {
 
     #[test]
     fn a_member_whose_disk_was_emptied_joins_again() {
-        let model = Model::with_cluster(NEXT, 3);
+        let model = Model::with_cluster(NEXT.without_waking(), 3);
         let writer = Writer::deploy(&model);
         model.etcdctl("etcd/0", "put kept yes");
         let id = |unit: &str| {
@@ -140,7 +140,7 @@ mod long {
 
     #[test]
     fn the_statuses_lead_from_deleted_files_and_a_damaged_majority_back_to_the_data() {
-        let model = Model::with_cluster(PRESENT, 1);
+        let model = Model::with_cluster(PRESENT.without_waking(), 1);
         model.etcdctl("etcd/0", "put kept yes");
         let pid = model.server_pid("etcd/0");
         // Without its directories etcd might exit before the hook.
@@ -176,7 +176,7 @@ mod long {
 
     #[test]
     fn a_unit_whose_etcd_cannot_start_does_not_block_others() {
-        let model = Model::new(PRESENT);
+        let model = Model::new(PRESENT.without_waking());
         model.deploy_easyrsa();
         model.deploy_etcd(3);
         model.wait_all_blocked("Missing relation");

@@ -25,7 +25,7 @@ const PUT: &str = ". /etc/profile.d/etcd.sh; \
 
 /// One cluster serves all of these. The last one kills its machines.
 fn a_healthy_cluster_is_maintained(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
+    let model = Model::with_cluster(kind.without_waking(), 3);
     a_snapshot_holds_the_data_and_is_private(&model, kind);
     a_support_bundle_has_no_secrets(&model);
     defragmenting_does_not_stop_clients(&model);
@@ -73,7 +73,7 @@ fn a_snapshot_holds_the_data_and_is_private(model: &Model, kind: Kind) {
 }
 
 fn a_full_database_is_cured_by_maintain(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
+    let model = Model::with_cluster(kind.without_waking(), 3);
     model.configure("quota_backend_bytes=16777216").settle(3);
     let told = |unit: &str| {
         model.check(unit);
@@ -161,7 +161,7 @@ fn what_fills_the_database_is_named(model: &Model) {
 /// The database is full of keys that are still needed, so compaction does not help, and a full database
 /// grants no restart lock.
 fn a_full_database_takes_a_larger_quota(kind: Kind) {
-    let model = Model::with_cluster(kind, 2);
+    let model = Model::with_cluster(kind.without_waking(), 2);
     model.configure("quota_backend_bytes=4194304").settle(2);
     // Larger values would leave so many unused pages that a defragmentation could end the alarm.
     let fill = "head -c 30000 /dev/zero | tr '\\0' x > /tmp/value; n=0; \
@@ -382,7 +382,7 @@ mod long {
 
     #[test]
     fn a_fragmented_cluster_of_500_mib_is_defragmented_by_itself_under_load() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         model.configure("snapshot_count=100").settle(3);
         crate::snapshots::fill(&model, 0..500, "os.urandom(1 << 14) * 64");
         // What stays: large4, large40 to large49 and large400 to large499.
@@ -414,7 +414,7 @@ mod long {
 
     /// The last member returns with a full file after the others have ended the alarm.
     fn hooks_end_nospace_without_a_member_and_after_its_return(kind: Kind) {
-        let model = Model::with_cluster(kind, 3);
+        let model = Model::with_cluster(kind.without_waking(), 3);
         model.configure("quota_backend_bytes=8000000").settle(3);
         overfill_and_compact(&model);
         model.kill_machines(["etcd/2"]);

@@ -7,7 +7,7 @@ use crate::sim::{Active, Blocked, DATA, Model};
 /// and has a root password that locks a client out.
 #[test]
 fn a_cluster_that_was_restored_by_hand_returns_to_the_charm() {
-    let model = Model::with_cluster(PRESENT, 3);
+    let model = Model::with_cluster(PRESENT.without_waking(), 3);
     model.make_consumer("shop");
     let all = model.units("etcd");
     restore_by_hand(&model, &all[1..2], "alone");

@@ -11,7 +11,7 @@ const INSTALL: &str = "rm -f /var/lib/man-db/auto-update; dpkg -i /srv/3.4/*.deb
 
 /// A unit that waits for its operator, on a machine with the package's etcd 3.4 and a key in it; no relation.
 pub fn with_package(kind: Kind) -> Model {
-    let model = Model::with_quick_retries(kind);
+    let model = Model::with_quick_retries(kind.without_waking());
     model.deploy_easyrsa();
     // Invalid options keep the charm from installing anything until the package is there.
     model.deploy_etcd_with(1, &["--config", "bin-source=/none"]);
@@ -161,7 +161,7 @@ fn package_etcdctl(model: &Model, unit: &str, words: &str) -> Option<String> {
 
 /// Three units with a cluster of the package's etcd 3.4.
 fn with_package_cluster() -> Model {
-    let model = Model::with_quick_retries(Kind { juju: PRESENT.juju, ..OLD });
+    let model = Model::with_quick_retries(Kind { juju: PRESENT.juju, ..OLD }.without_waking());
     model.deploy_easyrsa();
     model.deploy_etcd_with(3, &["--config", "bin-source=/none"]);
     model.integrate("etcd", "easyrsa");
@@ -241,7 +241,7 @@ mod long {
     /// the ports.
     #[test]
     fn a_package_beside_a_serving_member_is_removed_and_never_migrated() {
-        let model = Model::new(PRESENT);
+        let model = Model::new(PRESENT.without_waking());
         model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
         model.settle(1);
         model.etcdctl("etcd/0", "put kept yes");

@@ -16,7 +16,7 @@ const LOG_IN: &str = ". /etc/profile.d/etcd.sh";
 /// Files, databag and the checks themselves, run as the agent runs them: healthy, with an alarm, without an
 /// answer, without a raft leader, and gone.
 fn nagios_reports_problems_and_also_when_it_cannot_check(kind: Kind) {
-    let model = Model::with_cluster(kind, 1);
+    let model = Model::with_cluster(kind.without_waking(), 1);
     model.configure("quota_backend_bytes=16777216");
     model.deploy_charm("nrpe", "nrpe");
     model.integrate("nrpe", "etcd");

@@ -140,7 +140,7 @@ fn the_printed_command_recovers_from_new_addresses(model: &Model) {
 }
 
 fn network_faults_are_named(kind: Kind) {
-    let model = Model::new(kind);
+    let model = Model::new(kind.without_waking());
     model.deploy_etcd_with(3, &["--config", "certificate_authority=internal"]);
     model.settle(3);
     a_link_that_has_just_broken_keeps_the_third_member_up(&model);

@@ -25,7 +25,7 @@ fn listens(model: &Model, unit: &str) -> Vec<String> {
 
 #[test]
 fn both_ports_move_under_load() {
-    let model = Model::with_quick_retries(PRESENT);
+    let model = Model::with_quick_retries(PRESENT.without_waking());
     model.make_cluster(3);
     let writer = Writer::deploy(&model);
 
@@ -160,7 +160,7 @@ fn options_of(kind: Kind) -> (Vec<(&'static str, &'static str)>, Vec<String>) {
 on_kinds!(only_what_etcd_reads_at_its_start_restarts_it: NEWEST; OLD);
 
 fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
-    let model = Model::new(kind);
+    let model = Model::new(kind.without_waking());
     model.deploy_easyrsa();
     // With an own authority for clients, 3.4 restarts for a new server certificate.
     model.deploy_etcd_with(
@@ -180,7 +180,7 @@ fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
     what_snapd_was_told(&model);
     a_slip_elsewhere_takes_no_name_from_the_certificate(&model);
     let names: Vec<&str> = at_once.iter().map(|option| name(option)).collect();
-    settle(&["--reset", &format!("{},heartbeat_interval", names.join(","))]);
+    model.reset(&format!("{},heartbeat_interval", names.join(","))).settle(1);
     assert_eq!(model.shell("etcd/0", "snap get system refresh.retain"), "3\n", "the operator has set it");
     assert_eq!(told(&model, "proxy.http"), None);
 
@@ -199,7 +199,7 @@ fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
     settle(&[management_port.0]);
     assert_eq!(restarts(1), 2, "one to open, one to close");
     assert_eq!(ports_of_members(&model, "etcd/0", "peerURLs"), ["3380"]);
-    settle(&["--reset", &at_start.iter().map(|(option, _)| name(option)).collect::<Vec<_>>().join(",")]);
+    model.reset(&at_start.iter().map(|(option, _)| name(option)).collect::<Vec<_>>().join(",")).settle(1);
     assert_eq!(restarts(3), 2);
     assert_eq!(listens(&model, "etcd/0"), ["2379", "2380"]);
     model.assert_no_hook_failed();
@@ -257,7 +257,7 @@ mod long {
     /// etcd draws the time of the election at random, and it exceeds a minute in four cases of five.
     #[test]
     fn a_single_member_keeps_the_longest_election_timeout() {
-        let model = Model::with_cluster(crate::PRESENT, 1);
+        let model = Model::with_cluster(crate::PRESENT.without_waking(), 1);
         model.configure("election_timeout=50000").settle(1);
         assert!(model.etcd_config("etcd/0").contains("election-timeout: 50000"));
         assert!(!model.log().contains("did not become healthy"));

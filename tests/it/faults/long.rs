@@ -7,7 +7,7 @@ mod slow_members;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::{GAP_MS, cluster, the_others_take_a_write, the_raft_leader_is_cut_off};
+use super::{GAP_MS, cluster, cluster_of, the_others_take_a_write, the_raft_leader_is_cut_off};
 use crate::PRESENT;
 use crate::certificates::{SIGNERS_CLIENTS, assert_identities_stay, in_use, pids};
 use crate::quorum::log_end;
@@ -32,7 +32,7 @@ fn set_clock(model: &Model, unit: &str, ahead_s: i64) {
 /// clocks. The internal CA backdates its certificates by an hour for this case.
 #[test]
 fn the_clock_of_the_raft_leader_is_an_hour_wrong() {
-    let model = Model::new(PRESENT);
+    let model = Model::new(PRESENT.without_waking());
     model.deploy_etcd_with(3, &["--config", "certificate_authority=internal"]);
     model.settle(3);
     model.make_consumer("consumer");
@@ -363,7 +363,7 @@ fn the_raft_leaders_machine_dies_during_a_rolling_restart() {
 /// What only the leader can do waits until it is able to, and delays nobody.
 #[test]
 fn a_unit_becomes_jujus_leader_before_it_has_joined() {
-    let model = cluster(1);
+    let model = cluster_of(PRESENT, 1);
     let writer = Writer::start(&model, "consumer/0");
     model.add_units(2);
     model.make_leader("etcd/2").settle(3);

@@ -102,7 +102,7 @@ fn restarts_for_a_larger_quota_wait_for_a_member_that_starts_slowly() {
 /// The machine that is off has the first turn to restart.
 #[test]
 fn a_full_database_gets_a_larger_quota_while_a_machine_is_off() {
-    let model = Model::with_cluster(crate::PRESENT, 3);
+    let model = Model::with_cluster(crate::PRESENT.without_waking(), 3);
     model.configure(QUOTA).settle(3);
     model.kill_machines(["etcd/0"]);
     model.harm("etcd/1", FILL);

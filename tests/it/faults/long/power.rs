@@ -19,7 +19,7 @@ END
 chmod 755 dispatch"#;
 
 fn cluster(units: u32, more: &[&str]) -> Model {
-    let model = Model::with_quick_retries(PRESENT);
+    let model = Model::with_quick_retries(PRESENT.without_waking());
     model.run(&["model-config", "disks=ext4"]);
     model.deploy_etcd_with(units, &[&["--config", "certificate_authority=internal"], more].concat());
     model.settle(units as usize);

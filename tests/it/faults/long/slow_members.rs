@@ -13,7 +13,7 @@ const LAGGING: &str = "is not serving reads (slow disk or network)";
 /// database, as under load, it answers nothing.
 #[test]
 fn the_disk_of_one_member_hangs() {
-    let model = Model::new(PRESENT);
+    let model = Model::new(PRESENT.without_waking());
     model.deploy_etcd_with(3, &["--config", "certificate_authority=internal", "--storage", "data=loop,1G"]);
     model.settle(3);
     model.make_consumer("consumer");
@@ -101,7 +101,7 @@ fn one_member_lags_by_minutes() {
 
 #[test]
 fn a_removal_waits_for_a_lagging_member() {
-    let model = Model::with_quick_retries(PRESENT);
+    let model = Model::with_quick_retries(PRESENT.without_waking());
     model.make_cluster(3);
     let mut others = model.units("etcd");
     let leader = model.raft_leader(&others);
