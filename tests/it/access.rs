@@ -15,7 +15,7 @@ use table::{COMMON, carry, etcdctl, pack};
 on_kinds!(who_can_do_what: NEWEST; OLD_ETCD);
 
 fn who_can_do_what(kind: Kind) {
-    let model = Model::new(kind);
+    let model = Model::new(kind.without_waking());
     model.deploy_easyrsa();
     model.deploy_etcd(2);
     model.integrate("etcd", "easyrsa");
@@ -155,7 +155,7 @@ mod long {
 
     #[test]
     fn a_refresh_from_a_development_build_gives_and_takes_no_access() {
-        let model = Model::new(PRESENT);
+        let model = Model::new(PRESENT.without_waking());
         let options =
             ["certificate_authority=internal", "client_access=by_role", "client_prefixes=alice=/alice/"];
         let options = options.map(|option| ["--config", option]).concat();

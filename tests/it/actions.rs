@@ -11,7 +11,7 @@ const FROZEN_S: u32 = 6;
 
 #[test]
 fn an_election_is_not_reported_as_a_lost_quorum() {
-    let model = Model::with_cluster(PRESENT, 2);
+    let model = Model::with_cluster(PRESENT.without_waking(), 2);
     let saved = during_an_election(&model, "snapshot");
     assert!(saved["snapshot"]["path"].is_string() && saved["snapshot"]["warning"].is_null(), "{saved}");
     let checked = during_an_election(&model, "health");

@@ -213,7 +213,7 @@ mod long {
 
     #[test]
     fn a_filling_database_and_backups_that_have_stopped_are_seen_while_hooks_fail() {
-        let model = Model::with_cluster(PRESENT, 1);
+        let model = Model::with_cluster(PRESENT.without_waking(), 1);
         model.shell("etcd/0", "mkdir /srv/backups");
         model.configure("backup_directory=/srv/backups");
         model.deploy_charm("grafana", "grafana");
@@ -238,7 +238,7 @@ mod long {
 
     #[test]
     fn alerts_ignore_a_rolling_restart_but_not_one_or_two_lost_machines() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         for unit in model.units("etcd") {
             model.shell(&unit, "mkdir /srv/backups");
         }

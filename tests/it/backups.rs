@@ -144,7 +144,7 @@ fn reports_do_not_wait_for_an_unreachable_store(model: &Model) {
 }
 
 fn the_old_model(recipient: &str, objects: &Path) -> Lost {
-    let model = cluster(PRESENT, 3, &[&format!("backup_recipients={recipient}")]);
+    let model = cluster(PRESENT.without_waking(), 3, &[&format!("backup_recipients={recipient}")]);
     model.deploy_charm("nrpe", "nrpe");
     model.integrate("etcd", "nrpe").make_bucket(Bucket::MinioOnTrack2, None);
     model.settle(3);

@@ -113,7 +113,7 @@ const AUTHORITY: &[(&str, Option<&str>, &str)] = &[
 
 #[test]
 fn every_answer_is_the_one_in_the_table() {
-    let model = Model::with_cluster(PRESENT, 1);
+    let model = Model::with_cluster(PRESENT.without_waking(), 1);
     let pid = || model.server_pid("etcd/0");
     let mut before = pid();
     options(&model);

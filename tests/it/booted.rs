@@ -9,7 +9,8 @@ use crate::OLD;
 use crate::sim::{Kind, Model, SERVER_PID, Writer, given, wait_until};
 use crate::sources::{bring, deploy, folder, options, pid, release, set};
 
-const BOOTED: Kind = Kind { channel: OLD.channel, machines: Some("full"), ..crate::PRESENT };
+/// Every test here stages a state between two hooks.
+const BOOTED: Kind = Kind { channel: OLD.channel, machines: Some("full"), ..crate::PRESENT }.without_waking();
 
 /// The longest interruption that a client may see while snapd replaces a member's snap.
 const GAP_MS: u64 = 4000;

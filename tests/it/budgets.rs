@@ -73,7 +73,7 @@ fn questions(calls: &[String]) -> usize {
 
 #[test]
 fn a_deploy_and_the_hooks_after_it_keep_to_their_budget() {
-    let model = Model::new(PRESENT);
+    let model = Model::new(PRESENT.without_waking());
     model.deploy_easyrsa();
     model.deploy_etcd(3);
     model.integrate("etcd", "easyrsa");
@@ -190,7 +190,7 @@ fn costs(model: &Model, word: &str) -> [(&'static str, Runs); 4] {
 
 /// A cluster with workers on `db`, in which etcd/2 is off and the others have a restart due.
 fn outage_with_a_restart_due() -> Model {
-    let model = Model::new(PRESENT);
+    let model = Model::new(PRESENT.without_waking());
     // The test counts connections, and the backup service opens its own.
     let options = ["--config", "certificate_authority=internal", "--config", "backup_directory=none"];
     model.deploy_etcd_with(3, &options);
@@ -229,6 +229,10 @@ fn workers_come_and_go_beside_a_lost_member_without_a_connection_to_etcd() {
     let statuses = || SURVIVORS.map(|unit| model.shown(unit));
     let connections = || SURVIVORS.map(|unit| client_connections(&model, unit));
     let (old_pids, old_statuses) = (pids(), statuses());
+    // The waking service connects for its checks even if it cannot wake the unit. Only a full hook starts it again.
+    for unit in SURVIVORS {
+        model.shell(unit, "systemctl stop etcd-waker");
+    }
     assert_eq!(connections(), [0, 0]);
 
     let machine = model.status()["applications"]["worker"]["units"]["worker/0"]["machine"].clone();
@@ -269,7 +273,7 @@ fn workers_come_and_go_beside_a_lost_member_without_a_connection_to_etcd() {
 /// Every remembered answer is also requested from Juju; a difference fails the hook.
 fn every_remembered_answer_is_jujus(kind: Kind) {
     let charm = verifying_charm();
-    let model = Model::with_quick_retries(kind);
+    let model = Model::with_quick_retries(kind.without_waking());
     model.deploy_easyrsa();
     model.deploy_etcd_from(&charm.path().join("etcd.charm"), "etcd", 3, &[]);
     model.integrate("etcd", "easyrsa").settle(3);
@@ -337,7 +341,7 @@ mod long {
 
     #[test]
     fn fifty_related_applications_cost_a_hook_hardly_more_than_one() {
-        let model = Model::with_cluster(PRESENT, 1);
+        let model = Model::with_cluster(PRESENT.without_waking(), 1);
         model.make_consumer("consumer");
         let with_one = costs(&model, "one");
         for number in 1..50 {

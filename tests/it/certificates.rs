@@ -61,7 +61,7 @@ pub fn pids(model: &Model) -> Vec<String> {
 }
 
 fn another_authority_takes_over_under_load(kind: Kind) {
-    let model = Model::with_quick_retries(kind);
+    let model = Model::with_quick_retries(kind.without_waking());
     model.deploy_easyrsa();
     model.deploy_etcd_with(3, if kind.juju == "2.9" { SIGNERS_CLIENTS } else { &[] });
     model.integrate("etcd", "easyrsa").configure(SHORT_DELAY).settle(3);
@@ -93,9 +93,10 @@ fn known_under_it(model: &Model) {
     assert!(model.shell("consumer/0", verify).contains(": OK"));
 }
 
-/// Succeeds only if a hook was killed in each phase.
+/// Succeeds only if a hook was killed in each phase. The waking service has the same name, and does not count.
 const KILL_IN_EACH_PHASE: &str = r#"cd /var/snap/etcd/common; old=$(<server.crt)
-when() { within "$1" && within 'pkill -9 -x dispatch'; }
+kill_hook() { kill -9 $(pgrep -ax dispatch | awk '$NF != "wake" {print $1}') 2>/dev/null; }
+when() { within "$1" && within kill_hook; }
 when '[[ $(<ca.crt) = *BEGIN*BEGIN* ]]' && when '[[ $(<server.crt) != "$old" ]]' && when '[[ $(<ca.crt) != *BEGIN*BEGIN* ]]'"#;
 
 /// Waits until all members use the same new authority.
@@ -127,7 +128,7 @@ mod long {
     /// and when the old authority is dropped.
     #[test]
     fn another_authority_takes_over_even_if_every_phase_is_killed() {
-        let model = Model::with_quick_retries(PRESENT);
+        let model = Model::with_quick_retries(PRESENT.without_waking());
         model.deploy_etcd_with(
             3,
             &[&["--config", "certificate_authority=internal", "--config", SHORT_DELAY], SIGNERS_CLIENTS]
@@ -169,7 +170,7 @@ mod long {
     /// and its first certificates are due 15 s after it has signed them.
     #[test]
     fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
-        let model = Model::new(PRESENT);
+        let model = Model::new(PRESENT.without_waking());
         model.deploy_easyrsa();
         model.run(&["config", "easyrsa", "client_requests=false", "lifetime_s=7200", "first_age_s=4785"]);
         model.deploy_etcd_with(2, SIGNERS_CLIENTS);

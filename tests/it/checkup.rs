@@ -82,7 +82,10 @@ mod long {
         let home = tempfile::tempdir().unwrap();
         let snaps = given("JUJU_SIM_SNAPS").display().to_string();
         run_script(home.path(), "mkdir -p store/etcd; cp -rL \"$1/etcd/3.4\" store/etcd", &[&snaps]);
-        let model = Model::with_store(Kind { channel: "auto", ..PRESENT }, home.path().join("store"));
+        let model = Model::with_store(
+            Kind { channel: "auto", ..PRESENT }.without_waking(),
+            home.path().join("store"),
+        );
         model.make_cluster(1);
         model.deploy_bucket(Bucket::MinioOnTrack2, None);
         model.run(&[

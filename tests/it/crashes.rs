@@ -13,7 +13,7 @@ const GAP_MS: u64 = 8000;
 
 /// Hooks are killed as soon as there is a unit.
 fn killed_at_every_call_while_a_cluster_forms_and_grows(kind: Kind) {
-    let model = Model::new(kind);
+    let model = Model::new(kind.without_waking());
     model.deploy_easyrsa();
     model.deploy_etcd(1);
     model.kill_every_hook(&["etcd/0"], STEP);
@@ -34,7 +34,7 @@ const LONG_STEP: u32 = 27;
 
 /// Changes a cluster while a client writes and every hook of all units is killed at one call after another.
 fn killed_while(kind: Kind, work: impl FnOnce(&Model)) {
-    let model = Model::with_cluster(kind, 3);
+    let model = Model::with_cluster(kind.without_waking(), 3);
     let writer = Writer::deploy(&model);
     model.kill_every_hook(&model.units("etcd"), STEP);
     work(&model);
@@ -60,7 +60,7 @@ mod long {
 
     #[test]
     fn killed_at_every_call_while_the_only_unit_is_replaced() {
-        let model = Model::with_cluster(NEWEST, 1);
+        let model = Model::with_cluster(NEWEST.without_waking(), 1);
         let writer = Writer::deploy(&model);
         model.kill_every_hook(&["etcd/0"], STEP);
         model.add_units(1).kill_every_hook(&["etcd/1"], STEP);
@@ -122,7 +122,7 @@ mod long {
     /// The action is killed too, and so are the hooks of the earlier members, which join the recovered one.
     #[test]
     fn killed_at_every_call_while_a_lost_quorum_is_rebuilt() {
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         assert!(restoring::keys(&model, "etcd/0", "put", 500, "kept-"));
         model.kill_machines(["etcd/1", "etcd/2"]);
         model.kill_every_hook(&model.units("etcd"), LONG_STEP);
@@ -141,7 +141,7 @@ mod long {
     #[test]
     fn killed_at_every_call_while_a_snapshot_is_restored() {
         let home = tempfile::tempdir().unwrap();
-        let model = Model::with_cluster(PRESENT, 3);
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
         assert!(restoring::keys(&model, "etcd/0", "put", 500, "old-"));
         let snapshot = restoring::fetched_snapshot(&model, "etcd/0", &home, "v3");
         model.attach(&format!("snapshot={snapshot}")).settle(3);

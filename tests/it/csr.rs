@@ -47,7 +47,7 @@ fn assert_each_has_its_own(model: &Model) {
 
 #[test]
 fn each_unit_requests_its_own_certificate_and_the_leader_those_of_clients() {
-    let model = with_authority(OLD);
+    let model = with_authority(OLD.without_waking());
     model.deploy_etcd_with(3, SIGNERS_CLIENTS);
     // The leader is killed wherever it creates, publishes or shares something; so is one of the others.
     for (unit, step) in [("etcd/0", "4"), ("etcd/2", "7")] {
@@ -113,7 +113,7 @@ mod long {
     /// A new unit is the first to meet the second CA, and a new name brings the third.
     #[test]
     fn units_of_different_ages_follow_two_quiet_renewals_of_the_ca() {
-        let model = Model::with_quick_retries(PRESENT);
+        let model = Model::with_quick_retries(PRESENT.without_waking());
         model.deploy_charm("authority", "ca");
         model.deploy_etcd_with(1, SIGNERS_CLIENTS);
         model.integrate("etcd", "ca").configure(SHORT_DELAY).settle(1);
@@ -160,7 +160,7 @@ mod long {
 
     #[test]
     fn short_lived_certificates_are_renewed_without_a_restart() {
-        let model = with_authority(PRESENT);
+        let model = with_authority(PRESENT.without_waking());
         model.deploy_etcd_with(1, SIGNERS_CLIENTS);
         model.integrate("etcd", "csr-provider").settle(1);
         let writer = Writer::deploy(&model);
@@ -190,7 +190,7 @@ mod long {
     /// Like the Vault charms, it signs with an intermediate CA, and ignores other keys without a word.
     #[test]
     fn an_authority_that_signs_only_rsa_issues_and_renews_every_certificate() {
-        let model = Model::with_quick_retries(PRESENT);
+        let model = Model::with_quick_retries(PRESENT.without_waking());
         model.deploy_charm("authority", "vault");
         model.run(&[
             "config",

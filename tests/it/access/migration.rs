@@ -10,7 +10,7 @@ const SECOND_NOTICE: &str = "client certificates from the server CA will stop wo
 
 #[test]
 fn a_refreshed_cluster_locks_a_removed_application_out_after_two_notices() {
-    let model = with_earlier_charm(OLD_ETCD, 1);
+    let model = with_earlier_charm(OLD_ETCD.without_waking(), 1);
     model.make_consumer("removed");
     let writer = Writer::deploy(&model);
     model.shell("removed/0", &format!("cp -r {DATA} /root/kept"));

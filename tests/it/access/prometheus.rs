@@ -12,7 +12,7 @@ const RULES: &str = include_str!("../../../templates/alert-rules.yaml");
 
 #[test]
 fn prometheus_gets_metrics_and_no_keys_and_notices_a_stopped_etcd() {
-    let model = cluster(PRESENT, 1, &["client_authority=relation"]);
+    let model = cluster(PRESENT.without_waking(), 1, &["client_authority=relation"]);
     model.deploy_charm("prometheus", "prometheus");
     model.integrate("prometheus", "etcd").settle(1);
     model.wait_all_idle();

@@ -25,7 +25,7 @@ fn restarts_for(model: &Model, setting: fn(&str) -> String) -> usize {
 
 #[test]
 fn requests_and_withdrawals_that_are_there_together_cause_one_restart() {
-    let model = Model::new(NEXT);
+    let model = Model::new(NEXT.without_waking());
     let options = ["--config", "certificate_authority=internal", "--config", "client_access=by_role"];
     model.deploy_etcd_with(1, &options);
     for name in APPLICATIONS {

@@ -12,7 +12,7 @@ const WATCHERS: [&str; 2] = ["alice", "removed"];
 
 #[test]
 fn beside_a_lost_machine_revoked_clients_lose_their_watches_and_others_go_on() {
-    let model = cluster(PRESENT, 3, &["bind_to_all_interfaces=false"]);
+    let model = cluster(PRESENT.without_waking(), 3, &["bind_to_all_interfaces=false"]);
     model.make_consumer("removed");
     let writer = Writer::deploy(&model);
     model.settle(3);

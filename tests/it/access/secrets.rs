@@ -31,7 +31,7 @@ fn answers(model: &Model) -> Vec<String> {
 
 /// One unit of etcd, and a consumer that is not related yet.
 fn model_with_shop(kind: Kind) -> Model {
-    let model = Model::with_quick_retries(kind);
+    let model = Model::with_quick_retries(kind.without_waking());
     model.deploy_etcd_with(
         1,
         &["--config", "certificate_authority=internal", "--config", "client_access=by_role"],

@@ -86,7 +86,7 @@ fn the_printed_command_undoes_a_restore() {
 
 #[test]
 fn a_new_leader_leads_to_the_backups_of_an_older_unit() {
-    let model = &cluster(PRESENT, 1, &[]);
+    let model = &cluster(PRESENT.without_waking(), 1, &[]);
     model.settle(1);
     await_health(model, UNIT, "ok");
     let revision = store(model, "/shop/order paid");
@@ -167,7 +167,7 @@ fn a_small_disk_limits_the_store_and_a_full_one_pauses_it() {
     const LIMIT_MIB: u64 = 60;
     // The database file can grow to three times this size, and a backup of over half the limit pauses the store.
     const ROUND_MIB: u64 = 5;
-    let model = &Model::new(PRESENT);
+    let model = &Model::new(PRESENT.without_waking());
     model.deploy_etcd(1);
     model.wait_all_blocked("Missing relation");
     model.shell(
@@ -210,7 +210,7 @@ fn a_small_disk_limits_the_store_and_a_full_one_pauses_it() {
 
 #[test]
 fn neither_a_nightly_job_nor_a_mistyped_quota_deletes_history() {
-    let model = &cluster(PRESENT, 1, &[]);
+    let model = &cluster(PRESENT.without_waking(), 1, &[]);
     model.settle(1);
     await_health(model, UNIT, "ok");
     let early = store(model, "state early");
@@ -258,7 +258,7 @@ fn a_full_disk_pauses_the_store_until_there_is_space(model: &Model) {
 
 #[test]
 fn a_configured_store_replaces_the_built_in_one_and_none_turns_it_off() {
-    let model = &cluster(PRESENT, 1, &[]);
+    let model = &cluster(PRESENT.without_waking(), 1, &[]);
     model.settle(1);
     await_health(model, UNIT, "ok");
     let early = store(model, "state early");

@@ -78,7 +78,7 @@ mod long {
 
     #[test]
     fn old_and_new_services_write_to_one_store_during_a_refresh() {
-        let model = Model::new(PRESENT);
+        let model = Model::new(PRESENT.without_waking());
         let released = released_charm("0.2.0");
         model.deploy_etcd_from(&released, "etcd", 3, &["--config", "certificate_authority=internal"]);
         model.settle(3);

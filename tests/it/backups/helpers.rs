@@ -8,7 +8,7 @@ pub(super) const UNIT: &str = "etcd/0";
 
 /// One unit whose store is a share.
 pub(super) fn with_share(options: &[&str]) -> Model {
-    let model = cluster(PRESENT, 1, options);
+    let model = cluster(PRESENT.without_waking(), 1, options);
     model.settle(1);
     model.shell(UNIT, "mkdir /srv/b; mount -t tmpfs -o size=2g share /srv/b");
     model.configure("backup_directory=/srv/b").settle(1);

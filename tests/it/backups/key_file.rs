@@ -36,7 +36,7 @@ mod long {
 
     /// The guide's setup on 0.8.0, whose backup service could read home directories.
     fn deploy_0_8_0() -> (Model, String) {
-        let model = Model::new(Kind { machines: Some("full"), ..PRESENT });
+        let model = Model::new(Kind { machines: Some("full"), ..PRESENT }.without_waking());
         model.deploy_etcd_from(
             &released_charm("0.8.0"),
             "etcd",

@@ -51,7 +51,11 @@ mod long {
 
     #[test]
     fn a_scheduled_backup_of_many_keys_makes_no_member_scan() {
-        let model = &cluster(NEXT, 3, &["backup_schedule=yearly", "etcd_settings=max-txn-ops: 2000"]);
+        let model = &cluster(
+            NEXT.without_waking(),
+            3,
+            &["backup_schedule=yearly", "etcd_settings=max-txn-ops: 2000"],
+        );
         model.settle(3);
         let fill = ". /etc/profile.d/etcd.sh; for batch in $(seq 51); do \
             { echo; seq -f \"put $batch/%g value\" 2000; echo; echo; } | etcdctl --command-timeout=1m txn >/dev/null || exit; done";

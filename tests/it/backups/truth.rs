@@ -273,7 +273,7 @@ mod long {
     use crate::sim::{Bucket, S3};
 
     fn with_bucket(units: u32, bucket: Bucket) -> Model {
-        let model = cluster(PRESENT, units, &[]);
+        let model = cluster(PRESENT.without_waking(), units, &[]);
         model.settle(units as usize);
         // Its full backups are uploaded in parts.
         crate::snapshots::fill(&model, 0..12, "os.urandom(1 << 20)");
@@ -366,7 +366,7 @@ mod long {
 
     #[test]
     fn a_time_at_which_a_unit_with_its_own_disk_was_cut_off_is_refused_there() {
-        let model = cluster(PRESENT, 3, &[]);
+        let model = cluster(PRESENT.without_waking(), 3, &[]);
         model.settle(3);
         model.run(&["exec", "--application", "etcd", "--", "mkdir", "/srv/b"]);
         model.configure("backup_directory=/srv/b").make_leader("etcd/2").settle(3);

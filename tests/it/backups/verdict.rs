@@ -74,7 +74,7 @@ fn a_move_and_a_wrong_private_key_are_warnings(model: &Model) {
 
 #[test]
 fn the_hook_that_restarts_the_backup_service_shows_its_verdict() {
-    let model = cluster(PRESENT, 1, &[]);
+    let model = cluster(PRESENT.without_waking(), 1, &[]);
     model.run(&["model-config", "update-status-hook-interval=60m"]);
     let source = back_up_production(&model);
     model.settle(1);

@@ -132,7 +132,7 @@ END
 install /run/wrapper /usr/local/sbin/$1"#;
 
     fn cluster_of_0_4_0() -> Model {
-        let model = Model::new(OLD_ETCD);
+        let model = Model::new(OLD_ETCD.without_waking());
         model.deploy_easyrsa();
         model.deploy_etcd_from(&released_charm("0.4.0"), "etcd", 3, &[]);
         model.integrate("etcd", "easyrsa").settle(3);

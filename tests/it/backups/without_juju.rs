@@ -79,7 +79,7 @@ mod long {
     /// Leaves `key`, and `left.tar` with the store and the unit's `etcd-backupctl`.
     fn leave_a_store(kind: Kind, home: &Path) -> Moment {
         let recipient = run_script(home, "age-keygen -o key 2>/dev/null; age-keygen -y key", &[]);
-        let model = cluster(kind, 1, &[&format!("backup_recipients={}", recipient.trim())]);
+        let model = cluster(kind.without_waking(), 1, &[&format!("backup_recipients={}", recipient.trim())]);
         model.settle(1);
         put(&model, "kept 1");
         put(&model, "deleted 1");

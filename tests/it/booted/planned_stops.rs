@@ -60,6 +60,7 @@ fn stop_beside_watches(model: &Model, action: &str) {
     assert_ne!(model.shell(UNIT, &watch_connection), "");
     let look_after_reset = format!(
         r#". /etc/profile.d/etcd.sh; service={BACKUP_SERVICE}
+        waker=$(systemctl show -p MainPID --value etcd-waker)
         is_reset() {{ sleep 0.1; [ -z "$({watch_connection})" ]; }}
         within is_reset
         # A server that has closed the connection itself ends within this time.
@@ -67,7 +68,8 @@ fn stop_beside_watches(model: &Model, action: &str) {
         test -d /proc/{server} && echo the old server still waits
         {CONNECTIONS} dport = :2379 and dst 127.0.0.1 | grep -q "pid=$service," && echo the backup service is connected
         {CONNECTIONS} dport = :2379 and dst {own_address} | grep -q etcdctl && echo the local watch is connected
-        {CONNECTIONS} dport = :2379 and not dst 127.0.0.1 | grep -q dispatch && echo the action is connected
+        {CONNECTIONS} dport = :2379 and not dst 127.0.0.1 | grep -v "pid=$waker," | grep -q dispatch &&
+            echo the action is connected
         lock=$(ETCDCTL_ENDPOINTS=https://{other_address}:2379 etcdctl get etcd-charm/restart --print-value-only)
         echo the lock is held by $lock
         kill -CONT $service

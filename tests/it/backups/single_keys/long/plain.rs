@@ -4,7 +4,7 @@ use crate::backups::single_keys::*;
 
 #[test]
 fn many_plain_keys_come_back_under_by_role_and_can_be_taken_back() {
-    let model = cluster(PRESENT, 1, &["backup_directory=none"]);
+    let model = cluster(PRESENT.without_waking(), 1, &["backup_directory=none"]);
     model.settle(1);
     assert!(model.failing_action(UNIT, &["list-changes"]).contains("has no backup store"));
     model.shell(UNIT, FILL);
@@ -86,7 +86,7 @@ END"#;
 
 #[test]
 fn scattered_keys_are_restored_in_few_transactions() {
-    let model = with_store(cluster(PRESENT, 1, &[]));
+    let model = with_store(cluster(PRESENT.without_waking(), 1, &[]));
     model.shell(UNIT, SCATTER);
     let revision = || put(&model, "mark 1").parse::<i64>().unwrap();
     let before = revision();
