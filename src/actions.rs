@@ -292,6 +292,11 @@ fn parse_as_type_of(default: &Value, given: &Value) -> Option<Value> {
     }
 }
 
+/// Whether the action `name` may change the unit as a hook does, for example by starting or stopping etcd.
+pub(crate) fn may_change_unit(name: &str) -> bool {
+    name.parse::<Action>().is_ok_and(|action| action.follows() != Follows::Nothing)
+}
+
 /// Runs the action `name` and reports to Juju.
 ///
 /// # Errors
@@ -312,6 +317,7 @@ pub async fn run(name: &str, context: &Context, tools: &Tools) -> Result<()> {
         Some(failure) => {
             tools.action_fail(&failure).await.context("cannot report that the action failed")?;
             if follows != Follows::Nothing {
+                crate::waking::record_failed_action(&context.unit).await;
                 call.reset_interim_status().await;
             }
         }

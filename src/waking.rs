@@ -12,7 +12,7 @@ use etcd_charm_ports::{clock, host};
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::waking::{CHECK_INTERVAL, Check, EtcdProcess, Guard, Moment, Schedule};
 pub use runs::Run;
-pub(crate) use runs::record_full_run;
+pub(crate) use runs::{record_failed_action, record_full_run};
 
 use self::runs::RecordFile;
 use self::setup::Target;
@@ -58,6 +58,11 @@ async fn check(unit: &UnitName, schedule: &mut Schedule) -> Result<()> {
         }
     })?;
     let Some(record) = record.filter(|record| record.runs == before.runs) else { return Ok(()) };
+    match (before.guard(), record.guard()) {
+        (None, Some(guard)) => tracing::info!("The charm will not be woken, because {guard}"),
+        (Some(_), None) => tracing::info!("The charm can be woken again"),
+        _ => {}
+    }
     let moment = now();
     let check = Check::of(&look.host, &look.etcd, moment.now_s);
     let Some(reason) = schedule.decide(&record, &check, moment) else { return Ok(()) };
@@ -67,6 +72,8 @@ async fn check(unit: &UnitName, schedule: &mut Schedule) -> Result<()> {
     tracing::info!(%reason, "Waking the charm");
     if let Err(error) = juju::wake(&record.exec_program, unit, &reason.to_string()).await {
         tracing::warn!("the woken run has failed: {error}");
+        // The run itself cannot know if Juju has failed to commit its writes.
+        file.update_between_runs(|after| after.notice_failed_waking(record.runs))?;
     }
     if file.read().runs == record.runs {
         schedule.has_not_run(now().uptime_s);

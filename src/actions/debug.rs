@@ -83,6 +83,7 @@ async fn parts(context: &Context, look: &Result<Local>, now_s: u64) -> Vec<Part>
         ("metrics.txt", metrics),
         ("backup-journal.txt", or_error(host::BACKUPS.service().journal_tail(LINES, str::to_owned).await)),
         ("backup-report.txt", or_error(backup_report())),
+        ("waker-journal.txt", or_error(host::WAKER.service().journal_tail(LINES, str::to_owned).await)),
         ("files.txt", listing(&[COMMON, DATA, data, state::HOME])),
     ]
 }

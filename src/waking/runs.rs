@@ -15,7 +15,7 @@ use etcd_charm_rules::waking::{Caller, EtcdProcess, FullRun, Guard, RunRecord};
 use etcd_charm_rules::world::World;
 
 use super::{machine_guard, now};
-use crate::observe;
+use crate::{actions, observe};
 
 /// The file with one unit's record. It is in memory, so a full disk does not affect it.
 #[derive(Debug)]
@@ -92,7 +92,8 @@ impl Run {
         let lock = file.lock_for_run().inspect_err(|error| tracing::debug!("{error:#}")).ok();
         let caller = match event {
             Event::Woken(_) => Caller::Waker,
-            Event::Action(_) => Caller::Operator,
+            Event::Action(name) if actions::may_change_unit(name) => Caller::Operator,
+            Event::Action(_) => Caller::Bystander,
             _ if context.is_exec => Caller::Operator,
             _ => Caller::Hook,
         };
@@ -122,15 +123,23 @@ async fn guard(file: &RecordFile, unit: &UnitName, tools: &Tools) -> Result<Opti
         return Ok(Some(guard));
     }
     let is_dying = observe::is_dying(unit, tools).await;
-    let process = EtcdProcess::of(&observe::machine().await?);
+    let host = observe::machine().await?;
     let record = file.update(|record| {
         record.notice_kill();
-        record.notice_etcd(process);
+        record.notice_etcd(EtcdProcess::of(&host));
         if is_dying {
             record.notice_removal();
         }
     });
-    Ok(record.guard())
+    let has_service = host.daemons.waker.is_some_and(|service| service.is_set_up);
+    Ok(record.guard().or((!has_service).then_some(Guard::ServiceStopped)))
+}
+
+/// Records that an action has failed, if it has left work that only a hook finishes.
+pub(crate) async fn record_failed_action(unit: &UnitName) {
+    if observe::machine().await.is_ok_and(|host| host.half_done().is_some()) {
+        RecordFile::of(unit).update(|record| record.notice_interruption(Caller::Operator));
+    }
 }
 
 /// Records what a run has seen at the end of the runbook, whatever its status.

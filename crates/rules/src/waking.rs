@@ -21,9 +21,9 @@ pub use schedule::{CHECK_INTERVAL, Moment, Schedule};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::EnumString)]
 #[strum(serialize_all = "kebab-case")]
 pub enum WakeReason {
-    /// An action was killed.
+    /// An action that may have changed the unit was killed, or has failed halfway.
     KilledAction,
-    /// A woken run was killed or has failed, or a run has left work that only a hook finishes.
+    /// Any other action or a woken run was killed or has failed, or a run has left work that only a hook finishes.
     UnfinishedWork,
     /// The last full run ended with a problem that may have passed.
     Retry,
@@ -37,7 +37,7 @@ pub enum WakeReason {
 
 impl WakeReason {
     /// Whether the run finishes interrupted work, which may be blocking the cluster's writes.
-    pub fn finishes_work(self) -> bool {
+    fn finishes_work(self) -> bool {
         matches!(self, WakeReason::KilledAction | WakeReason::UnfinishedWork)
     }
 }

@@ -58,7 +58,10 @@ impl<'a> Undo<'a> {
         match self {
             Undo::Snapshot(path) => snapshot::restore_commands(unit, path),
             Undo::Revision(revision) => {
-                Some(format!("juju run {unit} restore revision={revision}{identity} --wait=30m"))
+                let application = unit.application();
+                Some(format!(
+                    "juju run {application}/leader restore revision={revision}{identity} --wait=30m"
+                ))
             }
             Undo::OldData => None,
         }

@@ -127,13 +127,13 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     Some(Warning::Backups { trouble })
 }
 
-/// A status stays until the next hook. So trouble that a recent start may explain is shown only in `update-status`.
+/// A status stays until the next hook. So trouble that a recent start may explain is shown only in an `update-status`
+/// that has not started etcd itself.
 fn reported(w: &World) -> Option<BackupTrouble> {
     let service = w.host.daemons.backups.as_ref()?;
+    let is_early = !w.event.is_check() || w.attempts.done(StepKind::StartService);
     match &service.report {
-        Some(report) if report.may_be_starting() && !w.event.is_check() => {
-            report.lasting_trouble(provider(w))
-        }
+        Some(report) if report.may_be_starting() && is_early => report.lasting_trouble(provider(w)),
         _ => service.trouble_with(provider(w), w.now_s),
     }
 }

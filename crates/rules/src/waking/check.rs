@@ -108,10 +108,10 @@ impl ClusterState {
 #[derive(Debug, Clone)]
 pub struct Check {
     pub(super) state: UnitState,
-    /// A member is being restarted or defragmented under a lock that is not overdue.
-    pub(super) has_planned_stop: bool,
-    /// While a restore blocks writes: how long that may take.
-    pub(super) restore_limit: Option<Duration>,
+    /// A member is being restarted under a lock that is not overdue.
+    pub(super) has_timely_restart: bool,
+    /// While a restore blocks writes or a member is being defragmented: how long that may take.
+    pub(super) planned_work_limit: Option<Duration>,
 }
 
 impl Check {
@@ -120,8 +120,9 @@ impl Check {
         let is_restoring = etcd.own_server.status().is_some_and(MemberStatus::is_blocked_by_restore);
         Check {
             state: UnitState::of(host, etcd, now_s),
-            has_planned_stop: etcd.maintained_by.is_some() || etcd.timely_restart_holders().next().is_some(),
-            restore_limit: is_restoring.then(|| etcd.planned_stop_limit()),
+            has_timely_restart: etcd.timely_restart_holders().next().is_some(),
+            planned_work_limit: (is_restoring || etcd.maintained_by.is_some())
+                .then(|| etcd.planned_stop_limit()),
         }
     }
 }

@@ -29,8 +29,10 @@ const UNFINISHED: &str = "unfinished work";
 pub enum Caller {
     /// Juju, for a hook.
     Hook,
-    /// An operator, with an action or with `juju exec`.
+    /// An operator, with `juju exec` or with an action that may start or stop etcd.
     Operator,
+    /// An operator or a nightly job, with an action that leaves etcd's process alone, such as `snapshot`.
+    Bystander,
     /// The waking service.
     Waker,
 }
@@ -53,12 +55,15 @@ pub enum Guard {
     /// systemd is stopping all services.
     #[display("the machine is shutting down")]
     Shutdown,
+    /// Juju keeps a queued run even if the service that asked for it has ended.
+    #[display("the waking service was stopped")]
+    ServiceStopped,
 }
 
 /// Who last started or stopped etcd, as far as that can be known.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 enum EtcdHistory {
-    /// The charm has left etcd stopped, or Juju has run the charm since a stop by hand.
+    /// The charm has left etcd stopped, or an interrupted run may have stopped it.
     #[default]
     LeftStopped,
     Running,
@@ -107,6 +112,8 @@ fn problem(w: &World, reason: &Reason) -> Option<String> {
 pub struct RunRecord {
     /// How many runs have begun.
     pub runs: u64,
+    /// The number of runs when the last woken run had begun.
+    last_woken_run: u64,
     /// The `juju-exec` program of the Juju version that started the last run.
     pub exec_program: String,
     /// The run that has begun and not ended.
@@ -138,19 +145,20 @@ impl RunRecord {
         self.runs += 1;
         self.running = Some(caller);
         self.is_leaving |= event.is_leaving() || *event == Event::Removed;
-        if let Event::Woken(reason) = event {
+        if self.problem().is_none() {
+            self.retries.clear();
+        }
+        let is_retry = matches!(event, Event::Woken(WakeReason::Retry | WakeReason::UnfinishedWork));
+        self.last_retried = if is_retry { self.problem().map(str::to_owned) } else { None };
+        if let Some(kind) = &self.last_retried {
+            *self.retries.entry(kind.clone()).or_default() += 1;
+        }
+        if caller == Caller::Waker {
+            self.last_woken_run = self.runs;
             self.last_attempt_s = uptime_s;
-            let is_retry = matches!(reason, WakeReason::Retry | WakeReason::UnfinishedWork);
-            self.last_retried = if is_retry { self.problem().map(str::to_owned) } else { None };
-            if let Some(kind) = &self.last_retried {
-                *self.retries.entry(kind.clone()).or_default() += 1;
-            }
-            return;
+        } else {
+            self.retries.remove(UNFINISHED);
         }
-        if self.etcd == EtcdHistory::StoppedByHand {
-            self.etcd = EtcdHistory::LeftStopped;
-        }
-        self.retries.remove(UNFINISHED);
     }
 
     /// The run in progress has gone through the runbook.
@@ -160,8 +168,9 @@ impl RunRecord {
         self.etcd = if run.is_etcd_stopped { EtcdHistory::LeftStopped } else { EtcdHistory::Running };
         // Woken runs that alternate between two problems must not renew each other's retries.
         let keeps_others = self.running == Some(Caller::Waker) && run.problem.is_some();
-        self.retries
-            .retain(|kind, _| run.problem.as_ref() == Some(kind) || (keeps_others && kind != UNFINISHED));
+        // This run can still fail, and must then have used one of its retries.
+        let counted = [run.problem.as_ref(), self.last_retried.as_ref()];
+        self.retries.retain(|kind, _| counted.contains(&Some(kind)) || (keeps_others && kind != UNFINISHED));
         self.last_attempt_s = uptime_s;
         self.last_full_run = Some(run);
     }
@@ -170,8 +179,26 @@ impl RunRecord {
     pub fn end(&mut self, has_succeeded: bool) {
         match self.running.take() {
             Some(Caller::Hook) => self.has_last_hook_succeeded = has_succeeded,
-            Some(caller) if !has_succeeded => self.interrupted = Some(caller),
+            Some(caller) if !has_succeeded => self.notice_interruption(caller),
             Some(_) | None => {}
+        }
+    }
+
+    /// An action or a woken run has not finished its work.
+    pub fn notice_interruption(&mut self, caller: Caller) {
+        if caller == Caller::Bystander {
+            self.interrupted.get_or_insert(caller);
+            return;
+        }
+        self.interrupted = Some(caller);
+        self.etcd = EtcdHistory::LeftStopped;
+    }
+
+    /// Juju has reported a failure of the woken run that was requested after this many runs. It counts only if that run
+    /// has begun, and is still the last one.
+    pub fn notice_failed_waking(&mut self, runs_before: u64) {
+        if self.runs > runs_before && self.last_woken_run == self.runs {
+            self.notice_interruption(Caller::Waker);
         }
     }
 
@@ -180,12 +207,10 @@ impl RunRecord {
         self.is_leaving = true;
     }
 
-    /// Follows etcd's process between runs. A killed run may have stopped etcd itself.
+    /// Follows etcd's process between runs.
     pub fn notice_etcd(&mut self, process: EtcdProcess) {
         self.etcd = match (self.etcd, process) {
-            (EtcdHistory::Running, EtcdProcess::Stopped) if !self.is_interrupted() => {
-                EtcdHistory::StoppedByHand
-            }
+            (EtcdHistory::Running, EtcdProcess::Stopped) => EtcdHistory::StoppedByHand,
             (EtcdHistory::StoppedByHand, EtcdProcess::Running { up_s: ..RUNNING_AGAIN_S }) => {
                 EtcdHistory::StoppedByHand
             }

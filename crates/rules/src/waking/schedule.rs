@@ -50,8 +50,8 @@ pub struct Schedule {
     /// The number of runs in the record at the last check.
     runs: u64,
     differing_checks: u32,
-    /// Since when a restore has been blocking writes.
-    restoring_since_s: Option<u64>,
+    /// Since when a restore or a defragmentation has been in progress.
+    planned_since_s: Option<u64>,
     /// When there was last a change or a deadline.
     last_news_s: u64,
     pace: Backoff,
@@ -73,10 +73,13 @@ impl Schedule {
     pub fn decide(&mut self, record: &RunRecord, check: &Check, now: Moment) -> Option<WakeReason> {
         self.tick(now);
         let news = self.news(record, check, now);
-        if record.guard().is_some() || now.uptime_s < self.agent.until_s {
+        if record.guard().is_some() {
             return None;
         }
         let repetition = record.due_repetition(now.uptime_s);
+        if now.uptime_s < self.agent.until_s && repetition != Some(WakeReason::KilledAction) {
+            return None;
+        }
         // After an interrupted run, the last full run says nothing about what has changed.
         if record.is_interrupted() || repetition.is_some_and(WakeReason::finishes_work) {
             return repetition;
@@ -128,10 +131,10 @@ impl Schedule {
 
     /// Whether a restart, a defragmentation or a restore that is not overdue may explain the cluster's state.
     fn is_planned(&mut self, check: &Check, uptime_s: u64) -> bool {
-        let Some(limit) = check.restore_limit else {
-            self.restoring_since_s = None;
-            return check.has_planned_stop;
+        let Some(limit) = check.planned_work_limit else {
+            self.planned_since_s = None;
+            return check.has_timely_restart;
         };
-        uptime_s < *self.restoring_since_s.get_or_insert(uptime_s) + limit.as_secs()
+        uptime_s < *self.planned_since_s.get_or_insert(uptime_s) + limit.as_secs()
     }
 }

@@ -19,6 +19,7 @@ use crate::world::{Health, Membership, OwnServer, Service, World};
 enum Outcome {
     Succeeds,
     IsKilled,
+    LosesWrites,
     AgentIsDown,
 }
 
@@ -79,6 +80,10 @@ impl Unit {
         match self.outcome {
             Outcome::Succeeds => self.run(Caller::Waker, Event::Woken(reason)),
             Outcome::IsKilled => self.begin(Caller::Waker, Event::Woken(reason)),
+            Outcome::LosesWrites => {
+                self.run(Caller::Waker, Event::Woken(reason));
+                self.record.notice_failed_waking(self.record.runs - 1);
+            }
             Outcome::AgentIsDown => {
                 self.schedule.has_not_run(self.uptime_s);
                 return Some(reason);
@@ -236,12 +241,18 @@ fn a_killed_action_is_followed_at_once_even_if_it_stopped_etcd_and_the_clock_has
 #[test]
 fn an_agent_that_does_not_respond_is_asked_again_and_costs_no_retry() {
     let mut unit = Unit::new();
-    unit.kill_action();
+    unit.begin(Caller::Bystander, Event::Action("snapshot".into()));
     unit.outcome = Outcome::AgentIsDown;
     let attempts = unit.pass(200).into_iter().map(|(after_s, _)| after_s);
     assert_eq!(Vec::from_iter(attempts), [10, 20, 40, 80, 140, 200]);
     unit.outcome = Outcome::Succeeds;
-    assert_eq!(unit.pass(600), [(60, KilledAction)]);
+    assert_eq!(unit.pass(600), [(60, UnfinishedWork)]);
+
+    unit.kill_action();
+    unit.outcome = Outcome::AgentIsDown;
+    unit.pass(200);
+    unit.outcome = Outcome::Succeeds;
+    assert_eq!(unit.pass(600), [(10, KilledAction)], "a killed action may be blocking writes");
 }
 
 #[test]
@@ -286,7 +297,7 @@ fn no_reason_outranks_a_failed_hook_or_a_departure() {
 }
 
 #[test]
-fn etcd_that_was_stopped_by_hand_must_run_for_five_minutes_or_juju_must_run_the_charm() {
+fn etcd_that_was_stopped_by_hand_must_run_for_five_minutes_unless_a_run_takes_over() {
     let stopped = || {
         let mut unit = Unit::new();
         unit.set_etcd(false);
@@ -300,9 +311,32 @@ fn etcd_that_was_stopped_by_hand_must_run_for_five_minutes_or_juju_must_run_the_
     assert_eq!(unit.pass(600), [(300, ChangedState)], "a server that exits begins its five minutes again");
 
     let mut unit = stopped();
-    unit.begin(Caller::Operator, Event::Action("health".into()));
-    unit.record.end(true);
-    assert_eq!(unit.pass(60), [(20, ChangedState)]);
+    for has_succeeded in [true, false] {
+        unit.begin(Caller::Bystander, Event::Action("snapshot".into()));
+        unit.record.end(has_succeeded);
+        assert_eq!(unit.pass(600), [], "a nightly job must not start etcd");
+    }
+    unit.kill_action();
+    assert_eq!(unit.pass(60), [(10, KilledAction)]);
+}
+
+#[test]
+fn a_stop_by_hand_ends_the_retries_of_an_interrupted_run() {
+    let mut unit = Unit::new();
+    unit.begin(Caller::Waker, Event::Woken(ChangedState));
+    unit.outcome = Outcome::IsKilled;
+    assert_eq!(unit.pass(30), [(10, UnfinishedWork)]);
+    unit.set_etcd(false);
+    assert_eq!(unit.pass(3600), []);
+}
+
+#[test]
+fn a_woken_run_whose_writes_are_lost_is_repeated_four_times() {
+    let mut unit = Unit::new();
+    unit.outcome = Outcome::LosesWrites;
+    unit.set_other_member(down());
+    let reasons = unit.pass(7200).into_iter().map(|(_, reason)| reason);
+    assert_eq!(Vec::from_iter(reasons), [&[ChangedState][..], &[UnfinishedWork; 4]].concat());
 }
 
 #[test]
@@ -311,8 +345,10 @@ fn planned_work_on_another_unit_is_no_reason_until_it_is_overdue() {
     let mut unit = Unit::new();
     unit.set_other_member(down());
     unit.w.etcd.maintained_by = Some(other());
-    assert_eq!(unit.pass(600), []);
-    unit.w.etcd.maintained_by = None;
+    assert_eq!(unit.pass(600), [(200, ChangedState)]);
+
+    let mut unit = Unit::new();
+    unit.set_other_member(down());
     unit.w.etcd.restart_holders.insert(other(), Duration::from_secs(170));
     assert_eq!(unit.pass(60), []);
     unit.w.etcd.restart_holders.insert(other(), Duration::from_secs(190));
@@ -335,7 +371,8 @@ fn without_quorum(event: Event) -> World {
 }
 
 #[test]
-fn without_a_quorum_a_woken_run_publishes_only_interrupted_work_and_its_own_damage() {
+fn without_a_quorum_a_woken_run_publishes_only_after_a_killed_action_or_for_its_own_damage() {
+    assert!(publication::is_withheld(&without_quorum(Event::Woken(UnfinishedWork))));
     assert!(publication::is_withheld(&without_quorum(Event::Woken(ChangedState))));
     assert!(!publication::is_withheld(&without_quorum(Event::Woken(KilledAction))));
     assert!(!publication::is_withheld(&without_quorum(Event::UpdateStatus)));

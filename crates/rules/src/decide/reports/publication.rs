@@ -23,6 +23,7 @@ use crate::decide::server::{ports, service};
 use crate::event::Event;
 use crate::relations::csr::{self, CsrReplies};
 use crate::relations::{Changes, PairIn, changes, for_joiners};
+use crate::waking::WakeReason;
 use crate::world::{World, versions};
 
 /// What to write, already reduced to differences. All of it takes effect when the hook succeeds, except the
@@ -45,12 +46,13 @@ pub struct Publication {
 }
 
 /// Whether this run must publish nothing but its status. Without a quorum, the other members may have been stopped by
-/// hand, and any hook on their units would start them. A woken run therefore causes none, unless it finishes interrupted
-/// work or has to report that its own data is damaged.
+/// hand, and any hook on their units would start them. A woken run therefore causes none, unless it follows a killed
+/// action or has to report that its own data is damaged.
 pub fn is_withheld(w: &World) -> bool {
     let Event::Woken(reason) = w.event else { return false };
     let has_other_members = w.peers.units.values().any(|peer| peer.record.was_member());
-    has_other_members && w.members().is_none() && !reason.finishes_work() && !peers::has_new_damage(w)
+    let is_exempt = reason == WakeReason::KilledAction || peers::has_new_damage(w);
+    has_other_members && w.members().is_none() && !is_exempt
 }
 
 /// `token`: a new unique string, in case this run names the unit that starts the cluster.
