@@ -282,8 +282,8 @@ fn no_reason_outranks_a_failed_hook_or_a_departure() {
     };
     let kill = |unit: &mut Unit| unit.begin(Caller::Hook, Event::Look("config-changed".into()));
     let leave = |unit: &mut Unit| unit.run(Caller::Hook, Event::Leaving("db-relation-departed".into()));
-    let causes: [(fn(&mut Unit), bool); 3] = [(fail, true), (kill, true), (leave, false)];
-    for (cause, ends_with_hook) in causes {
+    let causes: [fn(&mut Unit); 3] = [fail, kill, leave];
+    for (cause, ends_with_hook) in causes.into_iter().zip([true, true, false]) {
         let mut unit = Unit::new();
         cause(&mut unit);
         unit.run(Caller::Operator, Event::UpdateStatus);
