@@ -11,7 +11,6 @@ use crate::decide::reports::publication::publication;
 use crate::decide::rig::access::etcd::Server;
 use crate::decide::rig::access::steps::{record_access, write, write_files};
 use crate::decide::rig::worlds::{consumer, member, status, unstarted};
-use crate::decide::versions::upgrade_window::daily_check_s;
 use crate::decide::{Next, TIMED, next, steady};
 use crate::hook_loop::STEPS_MAX;
 use crate::issuing;
@@ -93,7 +92,6 @@ impl Cluster {
         let unit = self.unit(number);
         let w = &unit.world;
         let mut times = Vec::from_iter(TIMED.iter().filter_map(|due_s| due_s(w)));
-        times.remove(times.iter().position(|at_s| Some(*at_s) == daily_check_s(w)).unwrap());
         let is_healthy = matches!(unit.status, Some(Reason::Healthy { .. })) && w.attempts.failed.is_empty();
         let is_steady = is_healthy && !has_shared && steady::voters(&w.host, &w.etcd, now_s).is_some();
         unit.steady_until_s = if is_steady { times.iter().copied().fold(u64::MAX, u64::min) } else { 0 };
