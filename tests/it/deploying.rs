@@ -94,11 +94,13 @@ fn a_healthy_check_costs_one_tool_call(model: &Model) {
     model.check_all().check_all();
     let known = model.log().lines().count();
     let log = model.check_all().log();
+    // Juju 4.0 runs no hook when an option is reset, so there a check also reads the options.
+    let reads_options = model.status()["model"]["version"].as_str().unwrap().starts_with("4.0.");
     for unit in ["etcd/0", "etcd/1", "etcd/2"] {
         let mark = format!("unit.{unit}.update-status ran a program run=");
         let runs = log.lines().skip(known).filter_map(|line| line.split_once(&mark)).map(|(_, run)| run);
         let tools: Vec<&str> = runs.filter(|run| !run.starts_with("systemctl ")).collect();
-        assert_eq!(tools.len(), 1, "{unit}: {tools:?}");
+        assert_eq!(tools.len(), 1 + usize::from(reads_options), "{unit}: {tools:?}");
     }
 }
 
