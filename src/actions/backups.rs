@@ -52,7 +52,6 @@ pub(super) fn settings(host: &Host) -> Option<&Settings> {
 pub(super) struct Opened<'a> {
     pub settings: &'a Settings,
     pub store: Store,
-    unit: UnitName,
 }
 
 impl Opened<'_> {
@@ -75,8 +74,7 @@ impl Opened<'_> {
 
     fn with_retries<'a>(host: &'a Host, unit: &UnitName, retries: Retries) -> Result<Opened<'a>> {
         let settings = settings(host).ok_or_else(|| NoStore(unit.clone()))?;
-        let store = Store::with_retries(&settings.location, &settings.proxies, retries)?;
-        Ok(Opened { settings, store, unit: unit.clone() })
+        Ok(Opened { settings, store: Store::with_retries(&settings.location, &settings.proxies, retries)? })
     }
 
     /// Connects to this unit's member.
@@ -93,7 +91,7 @@ impl Opened<'_> {
     ) -> Taker<'a> {
         let work = Path::new(backups::WORK);
         let scratch_dir = scratch_dir.path();
-        let Opened { settings, store, .. } = self;
+        let Opened { settings, store } = self;
         Taker {
             settings,
             store,
@@ -109,7 +107,13 @@ impl Opened<'_> {
 
     /// The private keys that the parameter `identity` names, or else those of the option `backup_identity`. Without a
     /// `world`, those are the keys that the last hook saved.
-    pub async fn keys(&self, identity: &str, world: Option<&World>, tools: &Tools) -> Result<Keys> {
+    pub async fn keys(
+        &self,
+        identity: &str,
+        unit: &UnitName,
+        world: Option<&World>,
+        tools: &Tools,
+    ) -> Result<Keys> {
         let given = match KeyPlace::parse(&expanded(identity)).map_err(Error::msg).context("identity")? {
             None => {
                 let of_option = world.and_then(secret_keys).or_else(|| self.settings.keys_for_action());
@@ -124,7 +128,7 @@ impl Opened<'_> {
             Some(KeyPlace::Secret(id)) => match SecretContent::of(tools.secret_get(&id).await).0 {
                 Ok(content) => PrivateKeys::of_secret(&content),
                 Err(why) => {
-                    bail!("identity: cannot read {id} ({why}): {}", why.remedy(&id, self.unit.application()))
+                    bail!("identity: cannot read {id} ({why}): {}", why.remedy(&id, unit.application()))
                 }
             },
         };
@@ -168,7 +172,7 @@ pub(super) async fn verify(
     let scratch_dir = scratch_dir()?;
     let progress = Progress::default();
     let chosen = backup_id(&parameters.backup_id)?;
-    let keys = opened.keys(&parameters.identity, observed.world().ok(), tools).await?;
+    let keys = opened.keys(&parameters.identity, unit, observed.world().ok(), tools).await?;
     let client = opened.client().await?;
     let rebuild = Rebuild {
         store: &opened.store,

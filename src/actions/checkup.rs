@@ -107,7 +107,7 @@ async fn look_again(call: Call<'_>) -> Result<World> {
 
 /// Counts all of this application's objects that hold data. Damaged and unfinished ones give it away too.
 async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
-    let Opened { settings, store, .. } = Opened::for_report(&world.host, &world.unit)?;
+    let Opened { settings, store } = Opened::for_report(&world.host, &world.unit)?;
     ensure!(!settings.recipients.is_empty(), "backups are not encrypted");
     tools.progress("looking for unencrypted objects in the backup store").await;
     let listing = tokio::time::timeout(LISTING, listing::source(&store, &settings.source, Depth::All));
@@ -123,7 +123,7 @@ async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
 }
 
 async fn missing_keys(world: &World) -> Result<Vec<MissingKey>> {
-    let Opened { settings, store, .. } = Opened::for_report(&world.host, &world.unit)?;
+    let Opened { settings, store } = Opened::for_report(&world.host, &world.unit)?;
     let given = settings.keys_for_action().context("the backup service has no private key")?;
     let private_keys = Keys::load(Some(&given)).context("backup_identity")?;
     let reading = tokio::time::timeout(LISTING, async {

@@ -69,7 +69,7 @@ async fn list(asked: &Request<'_>, given: &Parameters, query: &Query, tools: &To
     let world = asked.world;
     let opened = Opened::of(&world.host, &world.unit)?;
     let progress = Progress::default();
-    let keys = opened.keys(&given.identity, Some(world), tools).await?;
+    let keys = opened.keys(&given.identity, &world.unit, Some(world), tools).await?;
     let commands =
         Commands { unit: world.unit.to_string(), store: StoredState::words(&given.source, &given.identity) };
     let reading = async {

@@ -187,7 +187,7 @@ fn describe(deleted: Deleted) -> String {
 /// Marks in the store that the operator accepts all holes and failed drills, and the loss of all backups, so that
 /// they are no longer reported. Returns the flaws that are newly accepted, in words.
 async fn accept_loss(opened: &Opened<'_>) -> Result<Vec<String>> {
-    let Opened { settings, store, .. } = opened;
+    let Opened { settings, store } = opened;
     let source = listing::source(store, &settings.source, Depth::All).await?;
     let histories = history::all(&source);
     let first = state_file::read(Path::new(WORK)).first_landmark();

@@ -91,7 +91,7 @@ impl Holders {
     /// The units that may have what this error misses. `named` is the action's parameter `source`.
     async fn for_error(world: &World, named: &str, error: &Error) -> Option<Holders> {
         let lack = Lack::of(error)?;
-        let Opened { settings, store, .. } = Opened::for_report(&world.host, &world.unit).ok()?;
+        let Opened { settings, store } = Opened::for_report(&world.host, &world.unit).ok()?;
         settings.location.directory()?;
         let name = if named.is_empty() { &settings.source } else { named.trim_matches('/') };
         let source = store.outline(name).await.ok()?;
@@ -239,7 +239,7 @@ impl Request<'_> {
         if !was_paused() {
             return Ok(());
         }
-        let Opened { settings, store, .. } = Opened::of(&world.host, &world.unit)?;
+        let Opened { settings, store } = Opened::of(&world.host, &world.unit)?;
         if !["", settings.source.as_str()].contains(&self.source.trim_matches('/')) {
             return Ok(());
         }

@@ -80,7 +80,7 @@ fn values(inventory: &Inventory) -> Results {
 
 /// Describes the `named` source, or all if that is empty. Only a `world` tells of the other units' stores.
 async fn describe(opened: &Opened<'_>, named: &str, world: Option<&World>) -> Result<Listing> {
-    let Opened { settings, store, .. } = opened;
+    let Opened { settings, store } = opened;
     let whose = if named.is_empty() { Whose::Own(&settings.source) } else { Whose::Named(named) };
     let first = request::find(store, whose, None, Depth::All).await?;
     let holders = world.and_then(|world| Holders::of(world, &first, Lack::Beginning));

@@ -131,7 +131,7 @@ impl StoredState {
 
     /// The private keys that open these backups.
     pub async fn keys(&self, opened: &Opened<'_>, world: &World, tools: &Tools) -> Result<Keys> {
-        opened.keys(&self.identity, Some(world), tools).await
+        opened.keys(&self.identity, &world.unit, Some(world), tools).await
     }
 
     /// The given `source`, `identity` and `backup-id` as text to append to a suggested command.
@@ -399,7 +399,7 @@ async fn living(
     depth: Depth,
     world: &World,
 ) -> Result<Option<Living>> {
-    let Opened { settings, store, .. } = opened;
+    let Opened { settings, store } = opened;
     let Some(own) = world.own_status().filter(|_| source.name == settings.source) else { return Ok(None) };
     let confirmed = async {
         let client = opened.client().await?;

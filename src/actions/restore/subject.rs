@@ -53,7 +53,7 @@ pub(super) async fn backups_in_store(world: &World) -> Option<String> {
 }
 
 async fn describe_store(world: &World) -> Result<String> {
-    let Opened { settings, store, .. } = Opened::for_report(&world.host, &world.unit)?;
+    let Opened { settings, store } = Opened::for_report(&world.host, &world.unit)?;
     let mut words = match request::last_backup(&store, &settings.source).await? {
         Some(id) => format!("this application's last full backup is {id}"),
         None => "this application has no backups".to_owned(),
