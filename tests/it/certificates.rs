@@ -93,9 +93,8 @@ fn known_under_it(model: &Model) {
     assert!(model.shell("consumer/0", verify).contains(": OK"));
 }
 
-/// Succeeds only if a hook was killed in each phase. The waking service has the same name, and does not count.
+/// Succeeds only if a hook was killed in each phase.
 const KILL_IN_EACH_PHASE: &str = r#"cd /var/snap/etcd/common; old=$(<server.crt)
-kill_hook() { kill -9 $(pgrep -ax dispatch | awk '$NF != "wake" {print $1}') 2>/dev/null; }
 when() { within "$1" && within kill_hook; }
 when '[[ $(<ca.crt) = *BEGIN*BEGIN* ]]' && when '[[ $(<server.crt) != "$old" ]]' && when '[[ $(<ca.crt) != *BEGIN*BEGIN* ]]'"#;
 

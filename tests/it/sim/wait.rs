@@ -51,9 +51,11 @@ pub fn assert_at_most(limit: Duration, took: Duration, what: &str) {
 }
 
 /// Bash: `within CONDITION` looks every 5 ms, for at most 200 s, and starts no process for the pauses. Its priority
-/// keeps other models from making it miss a moment.
+/// keeps other models from making it miss a moment. `kill_hook` spares the waking service, which has the same name and
+/// always runs.
 const WITHIN: &str = r#"exec 9<> <(:)
 chrt --fifo -p 1 $$ 2>/dev/null || renice -n -20 $$ >/dev/null 2>&1
+kill_hook() { kill -9 $(pgrep -ax dispatch | awk '$NF != "wake" {print $1}') 2>/dev/null; }
 within() { SECONDS=0; until eval "$1"; do [ $SECONDS -lt 200 ] || return; read -rt 0.005 -u 9; done; true; }"#;
 
 /// A unit's workload status.
@@ -74,7 +76,7 @@ impl Model {
 
     /// Kills the unit's hook or action once a shell condition holds. Fails if it never does, or if none runs.
     pub fn kill_when(&self, unit: &str, moment: &str) -> Child {
-        self.watch(unit, &format!("within '{moment}' && pkill -9 -x dispatch"))
+        self.watch(unit, &format!("within '{moment}' && kill_hook"))
     }
 
     /// Waits until a unit, or all units of an application, have this status, a message that contains this
