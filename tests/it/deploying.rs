@@ -38,7 +38,7 @@ fn three_units_form_a_cluster_without_update_status(kind: Kind) {
     let model = Model::with_cluster(kind.without_waking(), 3);
     the_members_are_up_and_know_each_other(&model, kind);
     keys_are_private(&model);
-    a_healthy_check_costs_one_tool_call(&model);
+    a_healthy_check_costs_one_tool_call(&model, kind);
     actions::exec_runs_update_status(&model);
     actions::credentials_are_packed_privately_and_work(&model);
     actions::etcdctl_takes_flags_beside_its_variables(&model);
@@ -88,14 +88,14 @@ fn keys_are_private(model: &Model) {
 }
 
 /// Every hook tool call starts a process, on every unit, every few minutes.
-fn a_healthy_check_costs_one_tool_call(model: &Model) {
+fn a_healthy_check_costs_one_tool_call(model: &Model, kind: Kind) {
     // The first check of the day also looks for a newer etcd, and one that follows a check with something to
     // publish is a full one.
     model.check_all().check_all();
     let known = model.log().lines().count();
     let log = model.check_all().log();
     // Juju 4.0 runs no hook when an option is reset, so there a check also reads the options.
-    let reads_options = model.status()["model"]["version"].as_str().unwrap().starts_with("4.0.");
+    let reads_options = kind.juju == "4.0";
     for unit in ["etcd/0", "etcd/1", "etcd/2"] {
         let mark = format!("unit.{unit}.update-status ran a program run=");
         let runs = log.lines().skip(known).filter_map(|line| line.split_once(&mark)).map(|(_, run)| run);
