@@ -25,6 +25,8 @@ const ALIASES: [&str; 2] = ["root/.bash_aliases", "home/ubuntu/.bash_aliases"];
 /// Keys in a unit file whose value names other units that are started with it or by it.
 const STARTING_KEYS: [&str; 7] =
     ["Wants", "Requires", "BindsTo", "Upholds", "Unit", "OnFailure", "OnSuccess"];
+/// A larger file counts as a compiled program. Every observation would otherwise read those of all services.
+const SCRIPT_BYTES_MAX: u64 = 256 << 10;
 
 /// `owner`: the unit whose etcd this machine runs; `trusted`: the CAs that its server trusts.
 pub(super) fn look(owner: Option<&str>, trusted: Option<&Bundle>) -> Inherited {
@@ -196,7 +198,9 @@ fn commands(text: &str, service: &str) -> bool {
 fn script_commands(value: &str, service: &str, root: &Path) -> bool {
     let words = value.split_whitespace().map(|word| word.trim_start_matches(['-', '@', ':', '+', '!']));
     let mut scripts = words
-        .filter_map(|word| files::read_named(root.join(word.strip_prefix('/')?)).ok()?)
+        .filter_map(|word| Some(root.join(word.strip_prefix('/')?)))
+        .filter(|path| path.metadata().is_ok_and(|file| file.len() <= SCRIPT_BYTES_MAX))
+        .filter_map(|path| files::read_named(path).ok()?)
         .filter(|file| file.starts_with(b"#!"));
     scripts.any(|script| commands(&String::from_utf8_lossy(&script), service))
 }
@@ -332,6 +336,18 @@ mod tests {
             found,
             ["a.service", "b.timer", "c.service", "d.service", "e.service", "f.service"].map(str::to_owned)
         );
+    }
+
+    #[test]
+    fn the_large_programs_of_other_services_are_not_read() {
+        let unit = format!("{UNITS}/large.service");
+        let script = "#!/bin/sh\nsystemctl start snap.etcd.etcd\n";
+        let fitting = usize::try_from(SCRIPT_BYTES_MAX).unwrap() - script.len();
+        for (padding, starters) in [(fitting, 1), (fitting + 1, 0)] {
+            let program = script.to_owned() + &"#".repeat(padding);
+            let root = machine(&[(&unit, "[Service]\nExecStart=/opt/large\n"), ("opt/large", &program)]);
+            assert_eq!(find(root.path(), SERVICE).starters.len(), starters);
+        }
     }
 
     #[test]
