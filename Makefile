@@ -136,7 +136,7 @@ test-rest: machines needs-test-rest sim ## run the part of make test-all that ma
 	@scripts/lint-python
 	@ETCD_TRACKS=3.5 cargo test --locked --quiet --workspace --lib --features against-etcd -- decide::rig:: simulation:: ::slow::
 	@ETCD_TRACKS='$(filter-out 3.5,$(TESTED_TRACKS))' scripts/test
-	@JUJU= IMITATE=4.0 scripts/integration -q
+	@JUJU= IMITATE=4.0 scripts/integration -q --ignore tests/integration/test_waking.py
 
 integration: needs-integration sim ## run the integration tests on juju-sim as Juju 3.6 and 4.0 (JUJU=juju uses a real controller)
 	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)
