@@ -18,51 +18,6 @@ const GAP_MS: u64 = 4000;
 const OFF_MS: u64 = 120_000;
 
 #[test]
-fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
-    let model = Model::with_cluster(BOOTED, 3);
-    let systemd = model
-        .shell("etcd/0", "cat /proc/1/comm; systemctl is-active snapd; readlink /proc/$(pidof snapd)/exe");
-    assert_eq!(systemd, "systemd\nactive\n/usr/lib/snapd/snapd\n");
-    assert_etcd_has_priority(&model);
-    assert_etcdctl_saves_where_it_says(&model);
-    let writer = Writer::deploy(&model);
-    model.add_units(1).settle(4);
-    model.remove_units(&["etcd/0"], 3);
-    model.configure("heartbeat_interval=150").settle(3);
-    for unit in model.units("etcd") {
-        let file = model.etcd_config(&unit);
-        assert!(file.contains("heartbeat-interval: 150"), "{unit}: {file}");
-    }
-    model.run_action("etcd/1", &crate::defragmenting::LOCAL);
-    model.configure("channel=3.5/stable").settle(3);
-    for unit in model.units("etcd") {
-        let version = model.etcdctl(&unit, "endpoint status -w fields");
-        assert!(version.contains("\"Version\" : \"3.5."), "{unit}: {version}");
-    }
-    // No hook runs meanwhile.
-    for harm in ["rm", "truncate -s 20", "rm"] {
-        let list = "/var/snap/etcd/common/revoked.crl";
-        model.harm("etcd/1", &format!("{harm} {list}"));
-        let is_back = || {
-            model
-                .attempt(&["ssh", "etcd/1", &format!("cmp {list} /var/lib/etcd-charm/revoked.crl")])
-                .status
-                .success()
-        };
-        wait_until("systemd to put the revocation list back", is_back);
-        model.etcdctl("etcd/1", "get key");
-    }
-    writer.stop(GAP_MS);
-
-    let writer = Writer::start(&model, "consumer/0");
-    let units = model.units("etcd");
-    model.kill_machines(&units);
-    model.start_machines(units.iter().rev()).settle(3);
-    writer.stop(OFF_MS);
-    model.assert_no_hook_failed();
-}
-
-#[test]
 fn a_deployment_without_options_can_be_undone_and_restored() {
     let model = Model::new(BOOTED);
     model.deploy_real_easyrsa("easyrsa");
@@ -197,5 +152,52 @@ mod full {
         model.check("etcd/0").settle(2);
         let told = crate::surroundings::sandbox(&model).unwrap();
         assert!(told.ends_with("does not support InaccessiblePaths"), "{told}");
+    }
+
+    #[test]
+    fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
+        let model = Model::with_cluster(BOOTED, 3);
+        let systemd = model.shell(
+            "etcd/0",
+            "cat /proc/1/comm; systemctl is-active snapd; readlink /proc/$(pidof snapd)/exe",
+        );
+        assert_eq!(systemd, "systemd\nactive\n/usr/lib/snapd/snapd\n");
+        assert_etcd_has_priority(&model);
+        assert_etcdctl_saves_where_it_says(&model);
+        let writer = Writer::deploy(&model);
+        model.add_units(1).settle(4);
+        model.remove_units(&["etcd/0"], 3);
+        model.configure("heartbeat_interval=150").settle(3);
+        for unit in model.units("etcd") {
+            let file = model.etcd_config(&unit);
+            assert!(file.contains("heartbeat-interval: 150"), "{unit}: {file}");
+        }
+        model.run_action("etcd/1", &crate::defragmenting::LOCAL);
+        model.configure("channel=3.5/stable").settle(3);
+        for unit in model.units("etcd") {
+            let version = model.etcdctl(&unit, "endpoint status -w fields");
+            assert!(version.contains("\"Version\" : \"3.5."), "{unit}: {version}");
+        }
+        // No hook runs meanwhile.
+        for harm in ["rm", "truncate -s 20", "rm"] {
+            let list = "/var/snap/etcd/common/revoked.crl";
+            model.harm("etcd/1", &format!("{harm} {list}"));
+            let is_back = || {
+                model
+                    .attempt(&["ssh", "etcd/1", &format!("cmp {list} /var/lib/etcd-charm/revoked.crl")])
+                    .status
+                    .success()
+            };
+            wait_until("systemd to put the revocation list back", is_back);
+            model.etcdctl("etcd/1", "get key");
+        }
+        writer.stop(GAP_MS);
+
+        let writer = Writer::start(&model, "consumer/0");
+        let units = model.units("etcd");
+        model.kill_machines(&units);
+        model.start_machines(units.iter().rev()).settle(3);
+        writer.stop(OFF_MS);
+        model.assert_no_hook_failed();
     }
 }

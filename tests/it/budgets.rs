@@ -222,54 +222,6 @@ fn client_connections(model: &Model, unit: &str) -> usize {
     listed.split_once("packets ").map_or(0, |(_, rest)| rest.split(' ').next().unwrap().parse().unwrap())
 }
 
-#[test]
-fn workers_come_and_go_beside_a_lost_member_without_a_connection_to_etcd() {
-    let model = outage_with_a_restart_due();
-    let pids = || SURVIVORS.map(|unit| model.server_pid(unit));
-    let statuses = || SURVIVORS.map(|unit| model.shown(unit));
-    let connections = || SURVIVORS.map(|unit| client_connections(&model, unit));
-    let (old_pids, old_statuses) = (pids(), statuses());
-    // The waking service connects for its checks even if it cannot wake the unit. Only a full hook starts it again.
-    for unit in SURVIVORS {
-        model.shell(unit, "systemctl stop etcd-waker");
-    }
-    assert_eq!(connections(), [0, 0]);
-
-    let machine = model.status()["applications"]["worker"]["units"]["worker/0"]["machine"].clone();
-    let wait_for_hooks = |name: &str, count: usize| {
-        wait_until(name, || {
-            let all = runs(&model);
-            SURVIVORS
-                .iter()
-                .all(|unit| all[*unit].iter().filter(|(run, _)| run.contains(name)).count() >= count)
-        });
-    };
-    let hooks = runs_of(&model, || {
-        for _ in 0..10 {
-            model.run(&["add-unit", "worker", "--to", machine.as_str().unwrap()]);
-        }
-        wait_for_hooks("db-relation-joined", 11);
-        for worker in &model.units("worker")[1..] {
-            model.run(&["remove-unit", worker, "--no-prompt"]);
-        }
-        wait_for_hooks("db-relation-departed", 10);
-        wait_for_the_survivors(&model);
-    });
-    assert_eq!(connections(), [0, 0], "{hooks:?}");
-    assert!(most(&hooks) <= budget("a hook about a consumer's unit"), "{hooks:?}");
-    assert_eq!((statuses(), pids()), (old_statuses, old_pids.clone()));
-
-    model.start_machines(["etcd/2"]).settle(3);
-    assert!(pids().iter().zip(&old_pids).all(|(new, old)| new != old), "a member has not restarted");
-    assert!(!connections().contains(&0), "the counter does not see a full run");
-
-    // The departing unit's first hook may be about a worker.
-    model.remove_units(&["etcd/1"], 2);
-    assert_eq!(model.member_ids("etcd/0").len(), 2);
-    model.wait_for("worker", Active, "at 2 endpoints");
-    model.assert_no_hook_failed();
-}
-
 /// Every remembered answer is also requested from Juju; a difference fails the hook.
 fn every_remembered_answer_is_jujus(kind: Kind) {
     let charm = verifying_charm();
@@ -373,4 +325,52 @@ mod long {
     }
 
     on_kinds!(every_remembered_answer_is_jujus: PRESENT; OLD, NEWEST);
+
+    #[test]
+    fn workers_come_and_go_beside_a_lost_member_without_a_connection_to_etcd() {
+        let model = outage_with_a_restart_due();
+        let pids = || SURVIVORS.map(|unit| model.server_pid(unit));
+        let statuses = || SURVIVORS.map(|unit| model.shown(unit));
+        let connections = || SURVIVORS.map(|unit| client_connections(&model, unit));
+        let (old_pids, old_statuses) = (pids(), statuses());
+        // The waking service connects for its checks even if it cannot wake the unit. Only a full hook starts it again.
+        for unit in SURVIVORS {
+            model.shell(unit, "systemctl stop etcd-waker");
+        }
+        assert_eq!(connections(), [0, 0]);
+
+        let machine = model.status()["applications"]["worker"]["units"]["worker/0"]["machine"].clone();
+        let wait_for_hooks = |name: &str, count: usize| {
+            wait_until(name, || {
+                let all = runs(&model);
+                SURVIVORS
+                    .iter()
+                    .all(|unit| all[*unit].iter().filter(|(run, _)| run.contains(name)).count() >= count)
+            });
+        };
+        let hooks = runs_of(&model, || {
+            for _ in 0..10 {
+                model.run(&["add-unit", "worker", "--to", machine.as_str().unwrap()]);
+            }
+            wait_for_hooks("db-relation-joined", 11);
+            for worker in &model.units("worker")[1..] {
+                model.run(&["remove-unit", worker, "--no-prompt"]);
+            }
+            wait_for_hooks("db-relation-departed", 10);
+            wait_for_the_survivors(&model);
+        });
+        assert_eq!(connections(), [0, 0], "{hooks:?}");
+        assert!(most(&hooks) <= budget("a hook about a consumer's unit"), "{hooks:?}");
+        assert_eq!((statuses(), pids()), (old_statuses, old_pids.clone()));
+
+        model.start_machines(["etcd/2"]).settle(3);
+        assert!(pids().iter().zip(&old_pids).all(|(new, old)| new != old), "a member has not restarted");
+        assert!(!connections().contains(&0), "the counter does not see a full run");
+
+        // The departing unit's first hook may be about a worker.
+        model.remove_units(&["etcd/1"], 2);
+        assert_eq!(model.member_ids("etcd/0").len(), 2);
+        model.wait_for("worker", Active, "at 2 endpoints");
+        model.assert_no_hook_failed();
+    }
 }

@@ -3,32 +3,6 @@
 use crate::PRESENT;
 use crate::sim::{Active, Blocked, DATA, Model};
 
-/// One member is restored, and then all of them twice. The last round repeats a cluster id,
-/// and has a root password that locks a client out.
-#[test]
-fn a_cluster_that_was_restored_by_hand_returns_to_the_charm() {
-    let model = Model::with_cluster(PRESENT.without_waking(), 3);
-    model.make_consumer("shop");
-    let all = model.units("etcd");
-    restore_by_hand(&model, &all[1..2], "alone");
-    follow_the_status(&model);
-    assert_eq!(model.get("etcd/2", "alone"), "kept");
-
-    restore_by_hand(&model, &all, "first");
-    follow_the_status(&model);
-    assert_eq!(model.get("etcd/2", "first"), "kept");
-
-    restore_by_hand(&model, &all, "second");
-    for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
-        model.etcdctl("etcd/0", words);
-    }
-    follow_the_status(&model);
-    assert_eq!(model.get("etcd/2", "second"), "kept");
-    the_locked_out_client_is_admitted(&model);
-    model.assert_one_cluster();
-    model.assert_no_hook_failed();
-}
-
 /// Afterwards it writes the key `round`, which no earlier snapshot has.
 fn restore_by_hand(model: &Model, units: &[String], round: &str) {
     model.wait_all_idle();
@@ -93,4 +67,34 @@ fn the_locked_out_client_is_admitted(model: &Model) {
     model.paste(command);
     model.etcdctl(&leader, put);
     assert!(!model.check(&leader).shown(&leader).contains("locks out"));
+}
+
+mod long {
+    use super::*;
+
+    /// One member is restored, and then all of them twice. The last round repeats a cluster id,
+    /// and has a root password that locks a client out.
+    #[test]
+    fn a_cluster_that_was_restored_by_hand_returns_to_the_charm() {
+        let model = Model::with_cluster(PRESENT.without_waking(), 3);
+        model.make_consumer("shop");
+        let all = model.units("etcd");
+        restore_by_hand(&model, &all[1..2], "alone");
+        follow_the_status(&model);
+        assert_eq!(model.get("etcd/2", "alone"), "kept");
+
+        restore_by_hand(&model, &all, "first");
+        follow_the_status(&model);
+        assert_eq!(model.get("etcd/2", "first"), "kept");
+
+        restore_by_hand(&model, &all, "second");
+        for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
+            model.etcdctl("etcd/0", words);
+        }
+        follow_the_status(&model);
+        assert_eq!(model.get("etcd/2", "second"), "kept");
+        the_locked_out_client_is_admitted(&model);
+        model.assert_one_cluster();
+        model.assert_no_hook_failed();
+    }
 }

@@ -36,56 +36,6 @@ fn store() -> tempfile::TempDir {
     store
 }
 
-#[test]
-fn one_action_installs_a_patch_on_all_units_after_a_failed_one() {
-    let store = store();
-    let model = with_a_consumer(PRESENT.without_waking(), store.path());
-    let writer = Writer::start(&model, "consumer/0");
-    let versions =
-        || -> Vec<String> { model.units("etcd").iter().map(|unit| version(&model, unit)).collect() };
-    let before = versions();
-    let nothing = upgrade(&model, "etcd/0", &[]);
-    assert!(nothing["output"].as_str().unwrap().starts_with("all units are up to date with 3.5/stable: "));
-
-    // A new release in the store alone upgrades nobody, but it is reported.
-    publish(store.path(), "3.5/beta", 30520);
-    model.check_all().settle(3);
-    let (health, _) = model.action("etcd/0", &["health"]);
-    let offered = "the snap store has etcd 3.5.99 (revision 30520) in 3.5/stable: if the channel option is auto, set channel=3.5/stable; \
-                   then run the upgrade action on the leader";
-    assert_eq!(health["offered"], offered, "{health}");
-    let log = model.log();
-    assert!(log.contains(offered), "{log}");
-    let concern =
-        format!("etcd {}: in versions before 3.5.33, watches ignore permissions", PRESENT.version());
-    assert_eq!(log.contains(&concern), PRESENT.is_older_than([3, 5, 33]), "{log}");
-    let leader = &model.leader();
-    let follower = &model.units("etcd").into_iter().find(|unit| unit != leader).unwrap();
-    let failure = model.failing_action(follower, &["upgrade"]);
-    assert_eq!(failure, "only the leader can upgrade all units: juju run etcd/leader upgrade");
-    let looked = upgrade(&model, follower, &["check=true"]);
-    assert_eq!(looked["moves"], "etcd/0 etcd/1 etcd/2", "{looked}");
-    assert_eq!(looked["next"], "juju run etcd/leader upgrade --wait=30m\n");
-    model.settle(3);
-    assert_eq!(versions(), before);
-
-    upgrade(&model, leader, &[]);
-    let refused = "channel 3.5/stable (revision 30520): the new etcd did not become healthy and was rolled back: etcd does not start";
-    model.wait_for("etcd/0", Blocked, refused);
-    model.wait_idle("etcd");
-    assert_eq!(versions(), before);
-    assert!(model.shown("etcd/1").contains("waiting until etcd/0 runs 3.5.99"), "{}", model.shown("etcd/1"));
-
-    publish(store.path(), "3.5/candidate", 30533);
-    let told = upgrade(&model, leader, &[]);
-    let offered = told["offered"]["version"].as_str().unwrap();
-    assert_eq!(told["moves"], "etcd/0 etcd/1 etcd/2", "{told}");
-    model.settle(3);
-    assert_eq!(versions(), [offered; 3]);
-    writer.stop(RESTART_MS);
-    model.assert_no_hook_failed();
-}
-
 fn a_snap_that_fails_is_called_off(model: &Model, installed: &str) {
     let folder = folder();
     model.attach(&format!("etcd={}", broken_snap(folder.path()))).settle(3);
@@ -162,6 +112,62 @@ mod long {
             model.settle(3);
             assert_on(&model, channel);
         }
+        writer.stop(RESTART_MS);
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn one_action_installs_a_patch_on_all_units_after_a_failed_one() {
+        let store = store();
+        let model = with_a_consumer(PRESENT.without_waking(), store.path());
+        let writer = Writer::start(&model, "consumer/0");
+        let versions =
+            || -> Vec<String> { model.units("etcd").iter().map(|unit| version(&model, unit)).collect() };
+        let before = versions();
+        let nothing = upgrade(&model, "etcd/0", &[]);
+        assert!(
+            nothing["output"].as_str().unwrap().starts_with("all units are up to date with 3.5/stable: ")
+        );
+
+        // A new release in the store alone upgrades nobody, but it is reported.
+        publish(store.path(), "3.5/beta", 30520);
+        model.check_all().settle(3);
+        let (health, _) = model.action("etcd/0", &["health"]);
+        let offered = "the snap store has etcd 3.5.99 (revision 30520) in 3.5/stable: if the channel option is auto, set channel=3.5/stable; \
+                       then run the upgrade action on the leader";
+        assert_eq!(health["offered"], offered, "{health}");
+        let log = model.log();
+        assert!(log.contains(offered), "{log}");
+        let concern =
+            format!("etcd {}: in versions before 3.5.33, watches ignore permissions", PRESENT.version());
+        assert_eq!(log.contains(&concern), PRESENT.is_older_than([3, 5, 33]), "{log}");
+        let leader = &model.leader();
+        let follower = &model.units("etcd").into_iter().find(|unit| unit != leader).unwrap();
+        let failure = model.failing_action(follower, &["upgrade"]);
+        assert_eq!(failure, "only the leader can upgrade all units: juju run etcd/leader upgrade");
+        let looked = upgrade(&model, follower, &["check=true"]);
+        assert_eq!(looked["moves"], "etcd/0 etcd/1 etcd/2", "{looked}");
+        assert_eq!(looked["next"], "juju run etcd/leader upgrade --wait=30m\n");
+        model.settle(3);
+        assert_eq!(versions(), before);
+
+        upgrade(&model, leader, &[]);
+        let refused = "channel 3.5/stable (revision 30520): the new etcd did not become healthy and was rolled back: etcd does not start";
+        model.wait_for("etcd/0", Blocked, refused);
+        model.wait_idle("etcd");
+        assert_eq!(versions(), before);
+        assert!(
+            model.shown("etcd/1").contains("waiting until etcd/0 runs 3.5.99"),
+            "{}",
+            model.shown("etcd/1")
+        );
+
+        publish(store.path(), "3.5/candidate", 30533);
+        let told = upgrade(&model, leader, &[]);
+        let offered = told["offered"]["version"].as_str().unwrap();
+        assert_eq!(told["moves"], "etcd/0 etcd/1 etcd/2", "{told}");
+        model.settle(3);
+        assert_eq!(versions(), [offered; 3]);
         writer.stop(RESTART_MS);
         model.assert_no_hook_failed();
     }

@@ -111,19 +111,6 @@ fn has_given_up_restart(model: &Model, unit: &str) -> bool {
 }
 
 #[test]
-fn a_changed_option_stops_no_member_behind_a_firewall_that_rejects_new_peer_connections() {
-    let model = cluster("bind_to_all_interfaces=false");
-    let pids = UNITS.map(|unit| model.server_pid(unit));
-    reject_new_peer_connections(&model, "0.0.0.0/0");
-    model.configure("heartbeat_interval=150");
-    wait_until("all hooks to give up the restart", || {
-        UNITS.iter().all(|unit| has_given_up_restart(&model, unit))
-    });
-    model.wait_idle("etcd");
-    assert_eq!(UNITS.map(|unit| model.server_pid(unit)), pids);
-}
-
-#[test]
 fn members_that_listen_on_one_address_move_to_another_space_together() {
     let model = cluster("bind_to_all_interfaces=false");
     // The first restart waits until all members have registered addresses that they do not listen on.
@@ -146,20 +133,6 @@ chmod +x /usr/local/bin/systemctl"#;
     for false_alarm in ["cannot reach the new peer address", "Cannot restart etcd"] {
         assert!(!log.contains(false_alarm), "{false_alarm}");
     }
-}
-
-/// The first member restarts before it registers its address, so nothing can warn it.
-#[test]
-fn only_one_member_that_listens_on_one_address_moves_behind_a_firewall() {
-    let model = cluster("bind_to_all_interfaces=false");
-    let pids = UNITS.map(|unit| model.server_pid(unit));
-    reject_new_peer_connections(&model, "192.0.2.0/24");
-    bind(&model, "cluster");
-    let restarted = || UNITS.iter().zip(&pids).filter(|(unit, pid)| model.server_pid(unit) != **pid).count();
-    let refusing = || UNITS.iter().filter(|unit| has_given_up_restart(&model, unit)).count();
-    wait_until("the other units to give up or to restart", || refusing() == 2 || restarted() > 1);
-    assert_eq!(restarted(), 1);
-    assert_eq!(UNITS.map(|unit| model.get(unit, "kept")), ["yes"; 3]);
 }
 
 #[test]
@@ -208,32 +181,60 @@ mod long {
         wait_for_peer_addresses(&model, |number| address(&model, UNITS[number]));
         assert_healthy_without_a_warning(&model);
     }
-}
 
-#[test]
-fn another_source_address_is_reported_and_extra_sans_cures_it() {
-    let model = cluster("bind_to_all_interfaces=true");
-    let first = address(&model, "etcd/0");
-    let sources = [0, 1, 2].map(|number| format!("{}.20{number}", first.rsplit_once('.').unwrap().0));
-    for (unit, source) in UNITS.into_iter().zip(&sources) {
-        let subnet = "$(ip -4 route show dev eth0 scope link | cut -d' ' -f1)";
-        model.harm(
-            unit,
-            &format!(
-                "ip address add {source}/32 dev eth0 && ip route replace {subnet} dev eth0 src {source}"
-            ),
-        );
-    }
-    let found = model.run_action("etcd/1", &["health"])["what-was-found"].to_string();
-    for report in [found, links(&model, "etcd/1")] {
-        assert!(report.contains("the peer port of etcd/0 and etcd/2 closes new connections"), "{report}");
-        assert!(report.contains("source addresses to extra_sans"), "{report}");
+    #[test]
+    fn a_changed_option_stops_no_member_behind_a_firewall_that_rejects_new_peer_connections() {
+        let model = cluster("bind_to_all_interfaces=false");
+        let pids = UNITS.map(|unit| model.server_pid(unit));
+        reject_new_peer_connections(&model, "0.0.0.0/0");
+        model.configure("heartbeat_interval=150");
+        wait_until("all hooks to give up the restart", || {
+            UNITS.iter().all(|unit| has_given_up_restart(&model, unit))
+        });
+        model.wait_idle("etcd");
+        assert_eq!(UNITS.map(|unit| model.server_pid(unit)), pids);
     }
 
-    model.harm("etcd/1", "systemctl restart snap.etcd.etcd");
-    model.check("etcd/1").wait_for("etcd/1", Blocked, "source addresses to extra_sans");
-    model.configure(&format!("extra_sans={}", sources.join(",")));
-    wait_until("all links", || links(&model, "etcd/1") == "ok");
-    model.check_all();
-    assert_healthy_without_a_warning(&model);
+    #[test]
+    fn another_source_address_is_reported_and_extra_sans_cures_it() {
+        let model = cluster("bind_to_all_interfaces=true");
+        let first = address(&model, "etcd/0");
+        let sources = [0, 1, 2].map(|number| format!("{}.20{number}", first.rsplit_once('.').unwrap().0));
+        for (unit, source) in UNITS.into_iter().zip(&sources) {
+            let subnet = "$(ip -4 route show dev eth0 scope link | cut -d' ' -f1)";
+            model.harm(
+                unit,
+                &format!(
+                    "ip address add {source}/32 dev eth0 && ip route replace {subnet} dev eth0 src {source}"
+                ),
+            );
+        }
+        let found = model.run_action("etcd/1", &["health"])["what-was-found"].to_string();
+        for report in [found, links(&model, "etcd/1")] {
+            assert!(report.contains("the peer port of etcd/0 and etcd/2 closes new connections"), "{report}");
+            assert!(report.contains("source addresses to extra_sans"), "{report}");
+        }
+
+        model.harm("etcd/1", "systemctl restart snap.etcd.etcd");
+        model.check("etcd/1").wait_for("etcd/1", Blocked, "source addresses to extra_sans");
+        model.configure(&format!("extra_sans={}", sources.join(",")));
+        wait_until("all links", || links(&model, "etcd/1") == "ok");
+        model.check_all();
+        assert_healthy_without_a_warning(&model);
+    }
+
+    /// The first member restarts before it registers its address, so nothing can warn it.
+    #[test]
+    fn only_one_member_that_listens_on_one_address_moves_behind_a_firewall() {
+        let model = cluster("bind_to_all_interfaces=false");
+        let pids = UNITS.map(|unit| model.server_pid(unit));
+        reject_new_peer_connections(&model, "192.0.2.0/24");
+        bind(&model, "cluster");
+        let restarted =
+            || UNITS.iter().zip(&pids).filter(|(unit, pid)| model.server_pid(unit) != **pid).count();
+        let refusing = || UNITS.iter().filter(|unit| has_given_up_restart(&model, unit)).count();
+        wait_until("the other units to give up or to restart", || refusing() == 2 || restarted() > 1);
+        assert_eq!(restarted(), 1);
+        assert_eq!(UNITS.map(|unit| model.get(unit, "kept")), ["yes"; 3]);
+    }
 }

@@ -42,28 +42,6 @@ fn saved_keys_are_useless_after_rotate_ca(kind: Kind) {
     model.assert_no_hook_failed();
 }
 
-/// The client port of etcd 3.4 trusts the server's own certificate, and easyrsa keeps the keys that it has created.
-#[test]
-fn saved_keys_from_easyrsa_stay_useless_after_rotate_ca_on_etcd_3_4() {
-    let model = Model::with_cluster(OLD_ETCD.without_waking(), 3);
-    let alice = NamedClient::start(&model, &addresses(&model));
-    let leader = &model.leader();
-    save_keys(&model, leader);
-    assert!(admitted(&model, leader).contains("etcd-0:2379"));
-
-    rotate(&model, &alice, "member CA, client CA, server keys");
-    assert_eq!(admitted(&model, leader), BTreeSet::new());
-    let rotated = key_digests(&model, "server.key");
-    for authority in ["internal", "relation"] {
-        model.run(&["config", "etcd", "ca_change_delay=1h", &format!("certificate_authority={authority}")]);
-        alice.follow_the_guide("Changing the CA: step 1 of 3: clients have until ");
-    }
-    assert_eq!(admitted(&model, leader), BTreeSet::new());
-    assert!(key_digests(&model, "server.key").is_disjoint(&rotated), "easyrsa has sent a key again");
-    alice.assert_never_refused();
-    model.assert_no_hook_failed();
-}
-
 /// The revisions that Juju has of the secret with the internal CA's key.
 fn ca_secret_revisions(model: &Model) -> Vec<u64> {
     let json = |words: &[&str]| -> Value { serde_json::from_str(&model.run(words)).unwrap() };
@@ -215,4 +193,35 @@ fn key_digests(model: &Model, files: &str) -> BTreeSet<String> {
     let script = format!("cd {COMMON}; for file in {files}; do openssl pkey -in $file | sha256sum; done");
     let all: String = model.units("etcd").iter().map(|unit| model.shell(unit, &script)).collect();
     all.lines().map(str::to_owned).collect()
+}
+
+mod long {
+    use super::*;
+
+    /// The client port of etcd 3.4 trusts the server's own certificate, and easyrsa keeps the keys that it has created.
+    #[test]
+    fn saved_keys_from_easyrsa_stay_useless_after_rotate_ca_on_etcd_3_4() {
+        let model = Model::with_cluster(OLD_ETCD.without_waking(), 3);
+        let alice = NamedClient::start(&model, &addresses(&model));
+        let leader = &model.leader();
+        save_keys(&model, leader);
+        assert!(admitted(&model, leader).contains("etcd-0:2379"));
+
+        rotate(&model, &alice, "member CA, client CA, server keys");
+        assert_eq!(admitted(&model, leader), BTreeSet::new());
+        let rotated = key_digests(&model, "server.key");
+        for authority in ["internal", "relation"] {
+            model.run(&[
+                "config",
+                "etcd",
+                "ca_change_delay=1h",
+                &format!("certificate_authority={authority}"),
+            ]);
+            alice.follow_the_guide("Changing the CA: step 1 of 3: clients have until ");
+        }
+        assert_eq!(admitted(&model, leader), BTreeSet::new());
+        assert!(key_digests(&model, "server.key").is_disjoint(&rotated), "easyrsa has sent a key again");
+        alice.assert_never_refused();
+        model.assert_no_hook_failed();
+    }
 }

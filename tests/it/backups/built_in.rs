@@ -162,53 +162,6 @@ fn write_mib(model: &Model, mib: u64) -> String {
 }
 
 #[test]
-fn a_small_disk_limits_the_store_and_a_full_one_pauses_it() {
-    // A tenth of the disk is the limit. The rest of it covers the reserve.
-    const LIMIT_MIB: u64 = 60;
-    // The database file can grow to three times this size, and a backup of over half the limit pauses the store.
-    const ROUND_MIB: u64 = 5;
-    let model = &Model::new(PRESENT.without_waking());
-    model.deploy_etcd(1);
-    model.wait_all_blocked("Missing relation");
-    model.shell(
-        UNIT,
-        &format!("mkdir -p {STORE} && mount -t tmpfs -o size={}m small {STORE}", 10 * LIMIT_MIB),
-    );
-    model.configure("certificate_authority=internal").settle(1);
-    await_health(model, UNIT, "ok");
-
-    let sample = format!(
-        "until [ -e /tmp/done ]; do du -s --block-size=1 {STORE} 2>/dev/null; sleep 0.1; done | sort -n | tail -1 | cut -f1"
-    );
-    let sampler = model.start(&["ssh", UNIT, &sample]);
-    let first = store(model, "first write");
-    let mut largest_backup = 0;
-    for _ in 0..3 * LIMIT_MIB / ROUND_MIB {
-        let revision = write_mib(model, ROUND_MIB);
-        assert_eq!(checked(model, UNIT, &["revision=latest"]), Ok(revision));
-        let sizes = model.shell(UNIT, &format!("stat -c %s {STORE}/*/*/full/*.zst 2>/dev/null; true"));
-        largest_backup = sizes.lines().map(|size| size.parse().unwrap()).fold(largest_backup, u64::max);
-    }
-    model.shell(UNIT, "touch /tmp/done");
-    let peak: u64 =
-        String::from_utf8(sampler.wait_with_output().unwrap().stdout).unwrap().trim().parse().unwrap();
-    assert!(peak > LIMIT_MIB * MIB / 2, "the store has used only {peak} bytes");
-    assert!(peak <= LIMIT_MIB * MIB + largest_backup, "{peak} bytes, with backups of {largest_backup}");
-    wait_until("the store to be within its limit", || stored_bytes(model) <= LIMIT_MIB * MIB);
-    assert!(
-        checked(model, UNIT, &[&format!("revision={first}")])
-            .unwrap_err()
-            .contains("no full backup at or before")
-    );
-    await_health(model, UNIT, "ok");
-    assert_eq!(model.check_all().shown(UNIT), HEALTHY);
-    model.shell(UNIT, &format!("etcd-backupctl verify {STORE}"));
-
-    a_full_disk_pauses_the_store_until_there_is_space(model);
-    model.assert_no_hook_failed();
-}
-
-#[test]
 fn neither_a_nightly_job_nor_a_mistyped_quota_deletes_history() {
     let model = &cluster(PRESENT.without_waking(), 1, &[]);
     model.settle(1);
@@ -357,6 +310,53 @@ mod long {
         }
         await_health(model, UNIT, "ok");
         assert_eq!(model.check_all().shown(UNIT), HEALTHY);
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn a_small_disk_limits_the_store_and_a_full_one_pauses_it() {
+        // A tenth of the disk is the limit. The rest of it covers the reserve.
+        const LIMIT_MIB: u64 = 60;
+        // The database file can grow to three times this size, and a backup of over half the limit pauses the store.
+        const ROUND_MIB: u64 = 5;
+        let model = &Model::new(PRESENT.without_waking());
+        model.deploy_etcd(1);
+        model.wait_all_blocked("Missing relation");
+        model.shell(
+            UNIT,
+            &format!("mkdir -p {STORE} && mount -t tmpfs -o size={}m small {STORE}", 10 * LIMIT_MIB),
+        );
+        model.configure("certificate_authority=internal").settle(1);
+        await_health(model, UNIT, "ok");
+
+        let sample = format!(
+            "until [ -e /tmp/done ]; do du -s --block-size=1 {STORE} 2>/dev/null; sleep 0.1; done | sort -n | tail -1 | cut -f1"
+        );
+        let sampler = model.start(&["ssh", UNIT, &sample]);
+        let first = store(model, "first write");
+        let mut largest_backup = 0;
+        for _ in 0..3 * LIMIT_MIB / ROUND_MIB {
+            let revision = write_mib(model, ROUND_MIB);
+            assert_eq!(checked(model, UNIT, &["revision=latest"]), Ok(revision));
+            let sizes = model.shell(UNIT, &format!("stat -c %s {STORE}/*/*/full/*.zst 2>/dev/null; true"));
+            largest_backup = sizes.lines().map(|size| size.parse().unwrap()).fold(largest_backup, u64::max);
+        }
+        model.shell(UNIT, "touch /tmp/done");
+        let peak: u64 =
+            String::from_utf8(sampler.wait_with_output().unwrap().stdout).unwrap().trim().parse().unwrap();
+        assert!(peak > LIMIT_MIB * MIB / 2, "the store has used only {peak} bytes");
+        assert!(peak <= LIMIT_MIB * MIB + largest_backup, "{peak} bytes, with backups of {largest_backup}");
+        wait_until("the store to be within its limit", || stored_bytes(model) <= LIMIT_MIB * MIB);
+        assert!(
+            checked(model, UNIT, &[&format!("revision={first}")])
+                .unwrap_err()
+                .contains("no full backup at or before")
+        );
+        await_health(model, UNIT, "ok");
+        assert_eq!(model.check_all().shown(UNIT), HEALTHY);
+        model.shell(UNIT, &format!("etcd-backupctl verify {STORE}"));
+
+        a_full_disk_pauses_the_store_until_there_is_space(model);
         model.assert_no_hook_failed();
     }
 }
