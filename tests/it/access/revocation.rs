@@ -6,9 +6,10 @@ use crate::network::address;
 use crate::sim::{DATA, Model, Writer, wait_until};
 
 const LEADER: &str = "etcd/0";
-/// Both watches run on this unit's machine, which outlasts its relation.
+/// This unit's machine outlasts its relation.
 const CLIENT: &str = "removed/0";
-const WATCHERS: [&str; 2] = ["alice", "removed"];
+/// Where each watch runs, and whose credentials it has.
+const WATCHERS: [(&str, &str); 3] = [(CLIENT, "alice"), (CLIENT, "removed"), (LEADER, "alice")];
 
 #[test]
 fn beside_a_lost_machine_revoked_clients_lose_their_watches_and_others_go_on() {
@@ -22,12 +23,6 @@ fn beside_a_lost_machine_revoked_clients_lose_their_watches_and_others_go_on() {
     model.await_backups(LEADER, "restorable");
     open_watches(&model);
     let server = model.server_pid(LEADER);
-    let backup_connections = || {
-        let of_service = "grep \"pid=$(systemctl show -p MainPID --value etcd-backup),\"";
-        let all = model.shell(LEADER, &format!("ss -Htnp state established dport = :2379 | {of_service}"));
-        Vec::from_iter(all.lines().filter_map(|line| line.split_whitespace().nth(2)).map(str::to_owned))
-    };
-    let recording = backup_connections();
 
     model.kill_machines(["etcd/2"]);
     model.etcdctl(LEADER, "put /quorum kept");
@@ -43,10 +38,11 @@ fn beside_a_lost_machine_revoked_clients_lose_their_watches_and_others_go_on() {
     writer.assert_working();
     let recorded = "etcd-backupctl get /srv/backups --key /watched 2>/dev/null || true";
     wait_until("the write to be in the change log", || model.shell(LEADER, recorded) == "after");
-    for name in WATCHERS {
-        assert!(!seen(&model, name).contains("after"), "{name} still watches");
+    for (unit, name) in WATCHERS {
+        assert!(!seen(&model, unit, name).contains("after"), "{name} still watches on {unit}");
     }
-    assert!(backup_connections().iter().any(|one| recording.contains(one)), "the backup service was reset");
+    let listed = model.await_backups(LEADER, "restorable");
+    assert!(!listed.contains("hole") && listed.matches("timeline").count() == 1, "{listed}");
     model.shell(LEADER, "etcd-backupctl verify /srv/backups");
     assert_eq!(resets(&model, LEADER), 2);
     assert_eq!(model.server_pid(LEADER), server);
@@ -71,29 +67,32 @@ fn has_reset_for_both(model: &Model, unit: &str) -> bool {
     model.shell(unit, "cat /var/lib/etcd-charm/gates.json").replace(' ', "").contains(r#""reset-epoch":2"#)
 }
 
-fn seen(model: &Model, name: &str) -> String {
-    model.shell(CLIENT, &format!("cat /root/{name}/seen || true"))
+fn seen(model: &Model, unit: &str, name: &str) -> String {
+    model.shell(unit, &format!("cat /root/{name}/seen || true"))
 }
 
-/// Watches the leader's member as a person and as the related application, until both have seen a write.
+/// Watches the leader's member as a person and as the related application, until all watches have seen a write.
 fn open_watches(model: &Model) {
     model.run_action(LEADER, &["package-client-credentials", "name=alice"]);
     let home = tempfile::tempdir().unwrap();
     let on_host = home.path().join("file").display().to_string();
     for path in ["/home/ubuntu/etcd_credentials.tar.gz", "/snap/etcd/current/bin/etcdctl"] {
         model.run(&["scp", &format!("{LEADER}:{path}"), &on_host]);
-        model.run(&["scp", &on_host, &format!("{CLIENT}:/root/{}", path.rsplit('/').next().unwrap())]);
+        for unit in [CLIENT, LEADER] {
+            model.run(&["scp", &on_host, &format!("{unit}:/root/{}", path.rsplit('/').next().unwrap())]);
+        }
     }
     let unpack = "cd /root && chmod +x etcdctl && mkdir alice && tar xzf etcd_credentials.tar.gz -C alice";
     model.shell(CLIENT, &format!("{unpack} && cp -r {DATA} removed"));
+    model.shell(LEADER, unpack);
     let options = "--cacert ca.crt --cert client.crt --key client.key";
     let watch =
         format!("../etcdctl --endpoints https://{}:2379 {options} watch /watched", address(model, LEADER));
-    for name in WATCHERS {
-        model.shell(CLIENT, &format!("cd /root/{name}; setsid {watch} >seen 2>errors </dev/null &"));
+    for (unit, name) in WATCHERS {
+        model.shell(unit, &format!("cd /root/{name}; setsid {watch} >seen 2>errors </dev/null &"));
     }
-    wait_until("both watches to deliver a write", || {
+    wait_until("all watches to deliver a write", || {
         model.etcdctl(LEADER, "put /watched before");
-        WATCHERS.iter().all(|name| seen(model, name).contains("before"))
+        WATCHERS.iter().all(|(unit, name)| seen(model, unit, name).contains("before"))
     });
 }
