@@ -63,7 +63,7 @@ pub(super) fn write_revoked(serials: &BTreeSet<String>) -> Result<()> {
 /// The record comes last, so a killed hook repeats the reset. A failed reset is recorded too: another attempt would fail
 /// in the same way, and could disconnect the remaining clients in every hook.
 pub(super) async fn reset_connections(epoch: u64, world: &World) -> Result<()> {
-    let outcome = async { ClientConnections::find().await?.reset().await }.await;
+    let outcome = async { ClientConnections::find().await?.reset_all().await }.await;
     let record = PortTrustRecord { reset_epoch: epoch, ..world.host.tls.port_trust.record.clone() };
     StateFile::PortTrust.write_record(&record)?;
     outcome

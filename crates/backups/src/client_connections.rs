@@ -1,7 +1,6 @@
-//! The connections of clients on other machines to this unit's server.
+//! The connections of clients to this unit's server.
 //!
-//! Invariant: a reset affects neither the backup service, whose watch must deliver every write, nor another program
-//! that listens on the same port at another address.
+//! Invariant: a reset does not affect another program that listens on the same port at another address.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -9,7 +8,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use etcd_charm_ports::etcd::{is_here, port_of};
-use etcd_charm_ports::host;
+use etcd_charm_ports::host::{self, Clients};
 use etcd_charm_ports::paths::COMMON;
 use etcd_charm_rules::state::StateFile;
 
@@ -42,8 +41,14 @@ impl ClientConnections {
         Ok(ClientConnections { listeners, own_addresses })
     }
 
-    /// Resets the connections that are established now.
-    pub async fn reset(&self) -> Result<()> {
-        host::reset_connections(&self.listeners, &self.own_addresses).await
+    /// Resets the connections from other machines. The backup service's watch can still deliver the last writes of a
+    /// server that is stopping.
+    pub async fn reset_remote(&self) -> Result<()> {
+        host::reset_connections(&self.listeners, Clients::Remote { own_addresses: &self.own_addresses }).await
+    }
+
+    /// Resets all connections, because a revoked client may run on this machine. The charm's own clients reconnect.
+    pub async fn reset_all(&self) -> Result<()> {
+        host::reset_connections(&self.listeners, Clients::All).await
     }
 }

@@ -59,7 +59,7 @@ async fn reset_while_stopping(service: &Service, connections: &ClientConnections
     loop {
         sleep(GRACE_PERIOD).await;
         if is_stopping(service).await
-            && let Err(error) = connections.reset().await
+            && let Err(error) = connections.reset_remote().await
         {
             tracing::debug!(error = %format!("{error:#}"), "cannot reset the connections to the client port");
         }

@@ -31,7 +31,7 @@ pub use etcdctl_wrapper::EtcdctlWrapper;
 pub use files::{IfRefused, Written};
 pub use listeners::listeners;
 pub use open_files::{deleted_open_files, open_files};
-pub use port_filter::{PortFilter, reset_connections};
+pub use port_filter::{Clients, PortFilter, reset_connections};
 pub use refresh_timer::RefreshTimer;
 pub use releases::{Release, Releases};
 pub use rsa_key::rsa_key;

@@ -43,10 +43,10 @@ impl PortFilter {
 
     /// Resets the established connections, so that their clients notice at once.
     pub async fn close_connections(&self) -> anyhow::Result<()> {
-        let exempt = [self.exempt_address];
+        let clients = Clients::Remote { own_addresses: &[self.exempt_address] };
         let close_all = async || {
-            reset_connections(&self.listeners, &exempt).await?;
-            let remaining = established(&selection(&self.listeners, &exempt)).await?;
+            reset_connections(&self.listeners, clients).await?;
+            let remaining = established(&selection(&self.listeners, clients)).await?;
             ensure!(remaining.is_empty(), "clients can still connect");
             Ok(())
         };
@@ -110,9 +110,20 @@ fn destination(address: IpAddr) -> String {
     format!("{family} daddr {address}")
 }
 
-/// The filter for `ss` that selects the connections to these listeners, except those from loopback and the exempt
-/// addresses.
-fn selection(listeners: &BTreeSet<SocketAddr>, exempt: &[IpAddr]) -> String {
+/// Whose connections are meant.
+#[derive(Debug, Clone, Copy)]
+pub enum Clients<'a> {
+    /// Every client's.
+    All,
+    /// Those that come neither from loopback nor from one of this machine's addresses.
+    Remote {
+        /// Those addresses.
+        own_addresses: &'a [IpAddr],
+    },
+}
+
+/// The filter for `ss` that selects the connections of these clients to these listeners.
+fn selection(listeners: &BTreeSet<SocketAddr>, clients: Clients<'_>) -> String {
     let accepted_by = |listener: &SocketAddr| {
         if listener.ip().is_unspecified() {
             format!("sport = :{}", listener.port())
@@ -121,8 +132,9 @@ fn selection(listeners: &BTreeSet<SocketAddr>, exempt: &[IpAddr]) -> String {
         }
     };
     let accepted = Vec::from_iter(listeners.iter().map(accepted_by)).join(" or ");
+    let Clients::Remote { own_addresses } = clients else { return format!("( {accepted} )") };
     let mut selection = format!("( {accepted} ) and not dst 127.0.0.0/8 and not dst [::1]");
-    for address in exempt {
+    for address in own_addresses {
         selection += &match address {
             IpAddr::V4(address) => format!(" and not dst {address}"),
             IpAddr::V6(address) => format!(" and not dst [{address}]"),
@@ -131,10 +143,9 @@ fn selection(listeners: &BTreeSet<SocketAddr>, exempt: &[IpAddr]) -> String {
     selection
 }
 
-/// Resets the connections to these listeners that are established now, except those from loopback and the exempt
-/// addresses.
-pub async fn reset_connections(listeners: &BTreeSet<SocketAddr>, exempt: &[IpAddr]) -> anyhow::Result<()> {
-    let selection = selection(listeners, exempt);
+/// Resets the connections of these clients to these listeners that are established now.
+pub async fn reset_connections(listeners: &BTreeSet<SocketAddr>, clients: Clients<'_>) -> anyhow::Result<()> {
+    let selection = selection(listeners, clients);
     let before = established(&selection).await?;
     Run::new("ss").arg("--kill").args(ESTABLISHED).arg(&selection).output().await?;
     // ss also succeeds if the kernel cannot close sockets. Clients may have connected again, but from other ports.
@@ -162,7 +173,7 @@ mod tests {
     #[test]
     fn only_a_wildcard_listener_selects_every_address() {
         let listeners = ["[::]:3379", "10.0.0.1:2379"].map(|text| text.parse().unwrap()).into();
-        let selected = selection(&listeners, &[]);
+        let selected = selection(&listeners, Clients::Remote { own_addresses: &[] });
         assert!(selected.starts_with("( src 10.0.0.1:2379 or sport = :3379 ) and not "), "{selected}");
         let table = PortFilter { listeners, exempt_address: [127, 0, 0, 1].into() }.table();
         assert!(table.contains(" ip daddr 10.0.0.1 tcp dport 2379 "), "{table}");
