@@ -1,10 +1,14 @@
 //! Changes to the cluster through etcd's API.
 
+use std::path::Path;
+
 use std::time::Duration;
 
 use anyhow::Context as _;
+use etcd_charm_backups::service::diverged;
 use etcd_charm_ports::etcd::{self, Client, Credentials, Member, MemberId, Taken};
 use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::paths::backups;
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::state::healed::Healed;
@@ -145,6 +149,9 @@ async fn remove_now(
         if let Some(why) = quorum::why_not_remove(member, members, &health, &links) {
             return Err(StepError::Retry(why));
         }
+    }
+    if matches!(reason, Removal::Diverged | Removal::Outvoted) {
+        diverged::request_marks(Path::new(backups::WORK), member)?;
     }
     if reason == Removal::Outvoted {
         Healed::outvoted(member, world.now_s).begin()?;

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use etcd_charm_backups::catalog::keys;
 use etcd_charm_backups::catalog::listing::{self, Depth};
+use etcd_charm_backups::catalog::{history, keys};
 use etcd_charm_backups::format::codec::Keys;
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::Tools;
@@ -48,12 +48,13 @@ pub(super) async fn run(call: Call<'_>, seen: &Seen) -> Report {
         (sync, verdict, usage::with_history(&world.host, USAGE_TIMEOUT, tools).await)
     };
     // One after another, the timeouts of an unreachable store and member would outlast `juju run`.
-    let ((sync, data, usage), is_store_shared, stored, missing_keys, kubernetes, with_links) = tokio::join!(
+    let ((sync, data, usage), is_store_shared, stored, missing_keys, kubernetes, uncompacted, with_links) = tokio::join!(
         Box::pin(members),
         measure(is_shared),
         stored(world, tools),
         Box::pin(missing_keys(world)),
         kubernetes(world),
+        Box::pin(uncompacted_since_s(world)),
         seen.with_contacts()
     );
     // The comparison may have changed what the rules know about the members' data.
@@ -67,6 +68,8 @@ pub(super) async fn run(call: Call<'_>, seen: &Seen) -> Report {
         stored: stored.into(),
         missing_keys: missing_keys.into(),
         kubernetes: kubernetes.into(),
+        // Other checks report a store or a member that does not respond.
+        uncompacted_since_s: uncompacted.unwrap_or_default(),
         data,
         last_status: status.reported().map(|reported| reported.message.to_string()),
         failed_work: status.failed_work().to_vec(),
@@ -135,6 +138,22 @@ async fn missing_keys(world: &World) -> Result<Vec<MissingKey>> {
         Ok(missing)
     });
     reading.await.context("listing the backup store timed out")?
+}
+
+async fn uncompacted_since_s(world: &World) -> Result<Option<u64>> {
+    if world.compaction_period().is_none() || world.own_voter().is_none() {
+        return Ok(None);
+    }
+    let Opened { settings, store } = Opened::for_report(&world.host, &world.unit)?;
+    let client = own_client(&world.host, world.cluster()).await?;
+    // A new cluster is at revision 1, which has nothing to compact.
+    let compacted = client.keyspace_metrics().await?.compacted.max(1);
+    let listing = listing::source(&store, &settings.source, Depth::since_revision(compacted));
+    let source =
+        tokio::time::timeout(LISTING, listing).await.context("listing the backup store timed out")??;
+    let present = history::newest(&source).filter(|history| history.id().cluster == settings.cluster);
+    let first = present.and_then(|history| history.segments().find(|it| it.last.revision > compacted));
+    Ok(first.map(|segment| segment.last.at.as_secs()))
 }
 
 pub(super) async fn kubernetes(world: &World) -> Result<Kubernetes> {

@@ -11,10 +11,11 @@ use etcd_charm_backups::undo::keys::selection::Selection;
 use etcd_charm_backups::undo::list_changes::{self, Listing, Query};
 use etcd_charm_ports::clock;
 use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::decide::backups::other_units::Need;
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
-use super::backups::elsewhere::{self, Holders, Lack, Request};
+use super::backups::elsewhere::{self, Request, Words};
 use super::backups::{Opened, scratch_dir};
 use super::report::Report;
 use super::restore::stored::StoredState;
@@ -52,7 +53,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     let now = Timestamp::from_millis(clock::now_ms());
     let query = Query::parse(selection, &given.since, &given.until, now)
         .map_err(|error| anyhow!("{}: {error}", error.parameter()))?;
-    let asked = Request { world, source: &given.source, words: elsewhere::repeated(given) };
+    let asked = Request { world, source: &given.source, words: Words::of(given) };
     let error = match list(&asked, given, &query, tools).await {
         Ok(listing) => return Ok(Report::of(listing.into_results())),
         Err(error) => error,
@@ -95,17 +96,24 @@ async fn list(asked: &Request<'_>, given: &Parameters, query: &Query, tools: &To
     telling(Box::pin(reading), &progress, tools).await
 }
 
-/// The sentence about the units whose own stores may have a part of the period that this unit's lacks.
+/// The sentence about the units whose own stores may have a part of the period that this unit's lacks, or misdates.
 fn other_units(asked: &Request<'_>, source: &Source, query: &Query, listing: &Listing) -> Option<String> {
-    let begins_late = source.fulls().all(|full| full.id.at > *query.period.start());
-    let lack = if listing.has_hole || elsewhere::was_paused() {
-        Lack::Later
-    } else if begins_late {
-        Lack::Beginning
+    let has_gap = listing.has_hole || elsewhere::was_paused();
+    let need = if has_gap || listing.has_late_changes {
+        Need::Missing
     } else {
-        return None;
+        Need::Since(query.period.start().as_secs())
     };
-    let holders = Holders::of(asked.world, source, lack)?;
-    let command = holders.command(NAME, asked.words.as_ref()?);
-    Some(format!("This unit's log lacks part of the period; {}: {command}", holders.may_have("more changes")))
+    let referral = elsewhere::refer(asked.world, source, need)?;
+    let command = referral.command(NAME, &asked.words.as_ref()?.to_string());
+    if listing.has_late_changes && !has_gap {
+        return Some(format!(
+            "This unit's log has late changes; {}: {command}",
+            referral.may_have("their times")
+        ));
+    }
+    Some(format!(
+        "This unit's log lacks part of the period; {}: {command}",
+        referral.may_have("more changes")
+    ))
 }

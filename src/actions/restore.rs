@@ -35,7 +35,7 @@ use self::attached::{Attached, Origin};
 use self::preflight::{Preflight, Prepared};
 use self::stored::StoredState;
 use self::undo::Undo;
-use super::backups::elsewhere::{self, Request};
+use super::backups::elsewhere::{Request, Words};
 use super::call::{Call, Seen};
 use super::cluster::own_client;
 use super::report::{HOME, Report, Results, copy_warning, expanded, grouped, target};
@@ -98,17 +98,16 @@ impl Parameters {
 
     /// Unpacks or rebuilds the data. If this unit's backup store lacks it, the error says which units may have it.
     async fn unpack(&self, origin: Origin<'_>, world: &World, tools: &Tools) -> Result<Attached> {
-        let request = Request { world, source: &self.stored_state.source, words: elsewhere::repeated(self) };
-        if self.stored_state.is_latest() {
-            let pinned = |revision| {
-                let stored_state = self.stored_state.of_this_cluster(revision);
-                elsewhere::repeated(&Parameters { stored_state, ..self.clone() })
-            };
-            request.refuse_paused_latest(pinned).await?;
+        let unpacking = Attached::unpack(origin, world, self.check, tools);
+        if !self.stored_state.names_a_state()? {
+            return unpacking.await;
         }
-        match Attached::unpack(origin, world, self.check, tools).await {
+        let request = Request { world, source: &self.stored_state.source, words: Words::of(self) };
+        let target = self.stored_state.target()?;
+        request.refuse_outdated_latest(target).await?;
+        match unpacking.await {
             Ok(attached) => Ok(attached),
-            Err(error) => Err(request.advise_restore(error).await),
+            Err(error) => Err(request.advise_restore(error, target).await),
         }
     }
 

@@ -108,7 +108,8 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         "edits=true needs through=, the last revision of the mistake; use the list-changes action to find \
          that revision"
     );
-    let asked = elsewhere::Request { world, source: &stored_state.source, words: elsewhere::repeated(given) };
+    let asked =
+        elsewhere::Request { world, source: &stored_state.source, words: elsewhere::Words::of(given) };
     let opened = match Opened::of(&world.host, &world.unit) {
         Ok(opened) => opened,
         Err(error) => return Err(asked.advise_undo(NAME, error, "").await),

@@ -16,6 +16,7 @@ use etcd_charm_rules::decide::reports::monitoring;
 use etcd_charm_rules::decide::{self, steady};
 use etcd_charm_rules::reason::{Flag, Reason, Warning};
 use etcd_charm_rules::world::World;
+use etcd_charm_rules::world::backups::PauseCause;
 use etcd_charm_rules::world::backups::Settings;
 use serde::{Deserialize, Serialize};
 
@@ -39,8 +40,8 @@ struct LastCheck {
     has_open_requests: bool,
     /// etcd's users and roles, if this unit is the leader: no hook says that somebody has changed one.
     users: Option<Users>,
-    /// The status says that the built-in backup store is paused: no hook announces a pause or its end.
-    are_backups_paused: bool,
+    /// Why the status says that the built-in backup store is paused: no hook announces a pause or its end.
+    backup_pause: Option<PauseCause>,
 }
 
 impl LastCheck {
@@ -59,9 +60,11 @@ impl LastCheck {
             valid_s: world.now_s..decide::look_again_s(world).unwrap_or(u64::MAX),
             has_open_requests: monitoring::has_open_requests(world),
             users: world.etcd.users.known().cloned(),
-            are_backups_paused: warnings
-                .iter()
-                .any(|warning| matches!(warning, Warning::BackupsPaused { .. })),
+            backup_pause: warnings.iter().find_map(|warning| match warning {
+                Warning::BackupsPaused { .. } => Some(PauseCause::LowSpace),
+                Warning::BackupsOutgrewDisk { .. } => Some(PauseCause::SmallDisk),
+                _ => None,
+            }),
         })
     }
 
@@ -111,7 +114,7 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
         return false;
     };
     let backups = look.host.daemons.backups.as_ref();
-    if backups.is_some_and(|service| service.is_paused(now_s)) != last.are_backups_paused {
+    if backups.and_then(|service| service.pause(now_s)) != last.backup_pause {
         return false;
     }
     if let Some(settings) = backups.and_then(|service| service.settings.as_ref())

@@ -240,6 +240,8 @@ mod full {
 }
 
 mod long {
+    mod wrong_data;
+
     use super::*;
 
     #[test]

@@ -13,6 +13,7 @@ pub mod keys;
 pub mod listing;
 pub mod overview;
 pub(crate) mod retention;
+pub(crate) mod suspects;
 mod tiers;
 
 use std::collections::BTreeMap;
@@ -48,6 +49,17 @@ pub struct Manifest {
     /// The delayed retention that an operator has applied by requesting this backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_retention: Option<Retention>,
+    /// The member whose snapshot this is; earlier charms did not record it.
+    pub supplier: Option<Supplier>,
+}
+
+/// The member from which a full backup was taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Supplier {
+    pub member: MemberId,
+    /// A scan just before the snapshot has found that a majority has the same keys and values.
+    pub is_confirmed: bool,
 }
 
 /// The manifests of those full backups of which they could be read.
@@ -78,7 +90,7 @@ pub(crate) fn scope(recipients: &[String], minor: Minor) -> u32 {
 }
 
 /// Everything that one application has in its folder in the store.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Source {
     pub name: String,
     /// The application's timelines, oldest first.
@@ -296,7 +308,7 @@ pub(crate) mod tests {
     pub fn timeline(id: TimelineId, fulls: &[i64], segments: &[(i64, i64)]) -> Timeline {
         let is_encrypted = false;
         let is_damaged = false;
-        let full = |at: &i64| Full { timeline: id, id: point(*at), is_encrypted, bytes: Some(1), is_damaged };
+        let full = |at: &i64| Full::new(id, point(*at), is_encrypted, Some(1));
         let segment = |&(first, last): &(i64, i64)| {
             let sums = id.is_proved().then_some(Sums { fingerprint: last as u64, crc32c: 0 });
             Segment { timeline: id, first: point(first), last: point(last), sums, is_encrypted, is_damaged }

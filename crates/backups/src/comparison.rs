@@ -29,7 +29,7 @@ const CATCHING_UP: Duration = Duration::from_secs(10);
     "this member's data differs from the majority's, so it is not used for backups; run the replace-data \
      action"
 )]
-pub struct OddMember;
+pub struct OddMember(pub MemberId);
 
 /// The error of a voter that has not responded, and whose ports neither accept nor refuse a connection.
 #[derive(Debug, thiserror::Error)]
@@ -263,7 +263,7 @@ pub async fn recorded(
 
 /// Fails with [`OddMember`] if `found` names this member.
 pub(crate) fn ensure_not_odd(found: Option<Divergence>, member: MemberId) -> Result<()> {
-    ensure!(!found.is_some_and(|found| found.names(member)), OddMember);
+    ensure!(!found.is_some_and(|found| found.names(member)), OddMember(member));
     Ok(())
 }
 

@@ -6,6 +6,7 @@
 //! - `findings`: what does a listing say about this member's history?
 //! - `role`: which unit writes the change log? This is the state machine; start here.
 //! - `divergence`: does this member have the same data as the others?
+//! - `machine`: is this the unit's machine, or a copy of it?
 //! - `reversion`: has the whole cluster returned to an earlier revision?
 //! - `recording` and `uploads`: what does the recorder record, and what of that goes to the store?
 //! - `lagging_member`: how does a unit whose member falls behind let another one take over?
@@ -27,6 +28,7 @@ mod lag;
 mod lagging_member;
 pub mod lineage;
 mod listing_schedule;
+mod machine;
 mod previous_stores;
 mod pruning;
 mod recording;
@@ -46,7 +48,7 @@ mod verdict;
 pub(crate) mod view;
 
 use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion};
-use etcd_charm_rules::world::backups::Settings;
+use etcd_charm_rules::world::backups::{Settings, StorePoint};
 
 use self::clocks::{ClockReading, TimeRange};
 use self::divergence::ComparisonStart;
@@ -91,6 +93,7 @@ pub(crate) struct Coordinator {
     pub settings: Settings,
     pub saved: SavedState,
     clock: ClockReading,
+    is_on_own_machine: bool,
 
     member: Option<Member>,
     /// When the service started, or the member last failed to answer.
@@ -114,6 +117,8 @@ pub(crate) struct Coordinator {
     recorder: Recorder,
     /// The origins that the store lacks, of this unit's published timelines.
     unsent_origins: Vec<Origin>,
+    /// The end of the last segment that this unit has uploaded since its start.
+    last_uploaded: Option<StorePoint>,
     jobs: JobTimers,
     space: Space,
 }
@@ -128,6 +133,7 @@ impl Coordinator {
         let listings = ListingSchedule::new(saved.now());
         let mut coordinator = Coordinator {
             member_absent_at: saved.now(),
+            is_on_own_machine: !machine::needs_check(&settings),
             settings,
             saved,
             clock,
@@ -142,6 +148,7 @@ impl Coordinator {
             has_verdict: false,
             recorder: Recorder::Idle,
             unsent_origins: Vec::new(),
+            last_uploaded: None,
             jobs: JobTimers::default(),
             space: Space::default(),
         };

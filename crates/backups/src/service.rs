@@ -8,6 +8,7 @@
 #[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
+pub mod diverged;
 mod jobs;
 mod lister;
 mod pruner;
@@ -24,6 +25,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use etcd_charm_ports::etcd::{self, Client};
 use etcd_charm_ports::host::{self, record};
+use etcd_charm_ports::network::is_local;
 use etcd_charm_ports::paths::{self, backups};
 use etcd_charm_ports::retry::insist;
 use etcd_charm_rules::world::backups::Location;
@@ -36,7 +38,7 @@ use self::recorder::MemberState;
 use self::shared::{Places, Shared, Task};
 use crate::backup::agreement::{self, Disputed};
 use crate::backup::compactions::SAMPLE_INTERVAL;
-use crate::comparison;
+use crate::comparison::{self, OddMember};
 use crate::coordinator::Member;
 use crate::coordinator::clocks::ClockReading;
 use crate::time::Timestamp;
@@ -94,7 +96,9 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
     let lister = &Lister::new(shared);
     let others = async {
         tokio::join!(
+            watch_addresses(shared),
             poll_member(shared),
+            diverged::run(shared, lister),
             sample_metrics(shared),
             space::watch_disk(shared),
             list_new_objects(shared, lister),
@@ -120,6 +124,15 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
     shared.note(Task::Save, shared.save());
 }
 
+/// Checks every second whether this machine is the unit's, because at a boot its addresses come late.
+async fn watch_addresses(shared: &Shared) {
+    loop {
+        let outcome = shared.coordinator().check_addresses(is_local);
+        shared.note(Task::Address, outcome.map_err(Into::into));
+        sleep(SECOND).await;
+    }
+}
+
 /// When the other voters were last asked for their time, and who the voters were.
 struct Comparison {
     at: Instant,
@@ -131,9 +144,12 @@ async fn poll_member(shared: &Shared) {
     let mut compared = None;
     loop {
         let outcome = ask_member(shared, &mut compared).await;
-        shared.member_state.set(MemberState::of(&outcome));
-        if shared.member_state.get() == MemberState::Odd {
+        let before = shared.member_state.replace(MemberState::of(&outcome));
+        if let Some(OddMember(member)) = outcome.as_ref().err().and_then(|error| error.downcast_ref()) {
             shared.coordinator().member_has_diverged();
+            if before != MemberState::Odd {
+                shared.note(Task::MarkSuspects, diverged::request_marks(&shared.places.work, *member));
+            }
         }
         if shared.note(Task::Member, outcome).is_none() {
             compared = None;
@@ -178,7 +194,7 @@ async fn check_data(shared: &Shared, client: &Client, member: etcd::MemberId) ->
     let votes = agreement::collect_votes(client).await?;
     let due = shared.coordinator().due_comparison(votes);
     if let Some(start) = due {
-        let found = agreement::find_divergence(client).await;
+        let found = agreement::scan(client).await.divergence;
         shared.coordinator().note_compared(start);
         comparison::ensure_not_odd(found, member)?;
     }

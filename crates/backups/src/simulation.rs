@@ -7,6 +7,7 @@
 //! `BUILT_IN_SEED` does the same for a scenario with built-in stores.
 
 mod cluster;
+mod copied_machines;
 mod defects;
 mod faults;
 mod oracle;

@@ -77,6 +77,8 @@ pub mod backups {
     pub const WAITING: &str = "/var/lib/etcd-charm/waiting-log";
     /// The name of a file in [`WORK`] by which an action says that it has added something to the store.
     pub const LOOK_AGAIN: &str = "look-again";
+    /// The prefix of a file in [`WORK`] that asks the service to mark a diverged member's backups. Its ID follows.
+    pub const DIVERGED: &str = "diverged-";
     /// Where it reports.
     pub const REPORTS: &str = "/run/etcd-backup";
     /// The name of its report for hooks.

@@ -62,6 +62,7 @@ mod unread;
 pub mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 pub use attempts::Attempts;
 pub use authority::{ServerCa, ServerCaBags, ServerCaFacts, ServerCaReply};
@@ -179,6 +180,8 @@ pub struct Addresses {
     pub all: BTreeSet<String>,
     /// The published peer address, if the machine still has it although Juju no longer lists it, as after `juju bind`.
     pub unlisted_peer: Option<String>,
+    /// Those of the member's addresses that are on an interface, except loopback and link-local ones.
+    pub on_interface: BTreeSet<IpAddr>,
     /// The machine's own name.
     pub hostname: String,
 }

@@ -18,8 +18,9 @@ use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::paths::backups::WORK;
 use etcd_charm_ports::plural::counted;
-use etcd_charm_rules::world::Host;
+use etcd_charm_rules::decide::backups::other_units;
 use etcd_charm_rules::world::consistency::DATA_DIFFERS;
+use etcd_charm_rules::world::{Host, World};
 use serde::{Deserialize, Serialize};
 
 use super::{Opened, check_era, scratch_dir};
@@ -50,7 +51,7 @@ pub(in crate::actions) async fn create(
     parameters: &Create,
 ) -> Result<Report> {
     let host = observed.host()?;
-    let report = back_up(call, host, parameters).await;
+    let report = back_up(call, observed, parameters).await;
     let mut warnings = Vec::new();
     if let Ok(world) = observed.world()
         && comparing::report_new_finding(call, world).await
@@ -76,7 +77,8 @@ fn exposure(host: &Host) -> Option<String> {
     })
 }
 
-async fn back_up(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Report> {
+async fn back_up(call: Call<'_>, observed: &Observed, parameters: &Create) -> Result<Report> {
+    let host = observed.host()?;
     check_era(host)?;
     let opened = Opened::of(host, &call.context.unit)?;
     let scratch_dir = scratch_dir()?;
@@ -104,6 +106,11 @@ async fn back_up(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Rep
             ("encrypted", full.is_encrypted.to_string()),
         ],
     ));
+    if let Ok(world) = observed.world()
+        && let Err(error) = announce(world, &source, &full, call.tools).await
+    {
+        return Ok(Report::ended(results, Err(error)));
+    }
     if parameters.accept_loss {
         let mut accepted = match accept_loss(&opened).await {
             Ok(accepted) => accepted,
@@ -123,6 +130,14 @@ async fn back_up(call: Call<'_>, host: &Host, parameters: &Create) -> Result<Rep
         call.tell_what_stands_now().await;
     }
     Ok(Report::of(results))
+}
+
+/// Tells the units with stores of their own, so that `restore backup-id=latest` on one of them takes no older backup.
+async fn announce(world: &World, source: &Source, full: &Full, tools: &Tools) -> Result<()> {
+    let news = other_units::announce(world, &source.members, full.id.published(full.timeline));
+    let Some(relation) = world.peers.relation.as_ref().filter(|_| !news.is_empty()) else { return Ok(()) };
+    let told = tools.relation_set(relation, &news).await;
+    told.context("the backup was taken, but the other units were not notified; restore it by its ID")
 }
 
 /// Takes the backup. If the store is full and a lower retention may free enough space, applies that and retries once.

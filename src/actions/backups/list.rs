@@ -4,12 +4,12 @@ use anyhow::Result;
 use etcd_charm_backups::catalog::inventory::Inventory;
 use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::restore::request::{self, Whose};
+use etcd_charm_rules::decide::backups::other_units::Need;
 use etcd_charm_rules::world::World;
 use futures_util::TryFutureExt as _;
 use serde::{Deserialize, Serialize};
 
-use super::Opened;
-use super::elsewhere::{Holders, Lack};
+use super::{Opened, elsewhere};
 use crate::actions::call::{Call, Observed};
 use crate::actions::report::{Report, Results, grouped};
 use crate::actions::snapshot::target::telling;
@@ -83,13 +83,16 @@ async fn describe(opened: &Opened<'_>, named: &str, world: Option<&World>) -> Re
     let Opened { settings, store } = opened;
     let whose = if named.is_empty() { Whose::Own(&settings.source) } else { Whose::Named(named) };
     let first = request::find(store, whose, None, Depth::All).await?;
-    let holders = world.and_then(|world| Holders::of(world, &first, Lack::Beginning));
+    let referral = world.and_then(|world| {
+        let window = Need::Since(world.now_s.saturating_sub(settings.log_window_s));
+        elsewhere::refer(world, &first, window)
+    });
     let inventory = Inventory::of(store, first).await?;
     let mut lines = inventory.lines(Some(&settings.source));
     let mut values = values(&inventory);
-    if let Some(holders) = holders {
+    if let Some(referral) = referral {
         let note =
-            format!("{}: {}", holders.may_have("older revisions"), holders.command("list-backups", ""));
+            format!("{}: {}", referral.may_have("older revisions"), referral.command("list-backups", ""));
         values.insert("other-units".to_owned(), note);
     }
     if !named.is_empty() {

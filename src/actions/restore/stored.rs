@@ -24,13 +24,14 @@ use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::plural::counted;
 use etcd_charm_ports::{clock, etcd, host};
 use etcd_charm_rules::decide::backups::notices;
+use etcd_charm_rules::decide::backups::other_units::Need;
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::subject::Subject;
 use crate::actions::backups::Opened;
-use crate::actions::backups::elsewhere::{Holders, Lack, WithOtherSources};
+use crate::actions::backups::elsewhere::{self, WithOtherSources};
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
 
@@ -104,7 +105,7 @@ impl StoredState {
     }
 
     /// Whether the parameters ask for the last revision in the store.
-    pub fn is_latest(&self) -> bool {
+    fn is_latest(&self) -> bool {
         self.until().is_ok_and(|until| until == Until::End)
     }
 
@@ -152,7 +153,8 @@ impl StoredState {
         Ok(compact::revision(&self.revision)?.map_or(Until::Backup, Until::Revision))
     }
 
-    fn target(&self) -> Result<Target> {
+    /// The state that the parameters ask for.
+    pub fn target(&self) -> Result<Target> {
         Ok(Target { until: self.until()?, backup: backup_id(&self.backup_id)? })
     }
 
@@ -213,11 +215,11 @@ impl StoredState {
         if !self.is_latest() || living.is_some_and(|living| living.is_proved) {
             return None;
         }
-        let holders = Holders::of(world, source, Lack::Later)?;
+        let referral = elsewhere::refer(world, source, Need::Missing)?;
         Some(format!(
             "{}: compare with {}",
-            holders.may_have("later writes"),
-            holders.command("list-backups", "")
+            referral.may_have("later writes"),
+            referral.command("list-backups", "")
         ))
     }
 

@@ -102,9 +102,12 @@ impl Bindings {
         let unlisted_peer = known_peer.filter(is_unlisted).map(str::to_owned);
         let peer = cluster.reached_at(known_peer);
         let client = db.reached_at(known_client);
+        let peer_bind = cluster.listens_at(peer.as_deref());
+        let client_bind = db.listens_at(client.as_deref());
         let addresses = Addresses {
-            peer_bind: cluster.listens_at(peer.as_deref()),
-            client_bind: db.listens_at(client.as_deref()),
+            on_interface: on_interface([&peer, &client, &peer_bind, &client_bind]),
+            peer_bind,
+            client_bind,
             peer,
             client,
             all,
@@ -113,6 +116,19 @@ impl Bindings {
         };
         (addresses, unknown)
     }
+}
+
+/// Those of the member's addresses that distinguish this machine from a copy. The bindings' other addresses do not
+/// count, because a container bridge has the same one on every machine.
+fn on_interface(hosts: [&Option<String>; 4]) -> BTreeSet<IpAddr> {
+    let is_link_local = |address: &IpAddr| match address {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local(),
+    };
+    let addresses = hosts.into_iter().flatten().filter_map(|host| host.parse::<IpAddr>().ok());
+    addresses
+        .filter(|address| !address.is_loopback() && !is_link_local(address) && is_local(*address))
+        .collect()
 }
 
 /// Members check the source address of a connection, so egress addresses count too, if they are single
@@ -182,6 +198,7 @@ mod tests {
                 client_bind: Some("10.2.0.1".to_owned()),
                 all: all.map(str::to_owned).into(),
                 unlisted_peer: None,
+                on_interface: BTreeSet::new(),
                 hostname: "machine".to_owned(),
             }
         );

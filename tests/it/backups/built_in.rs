@@ -13,7 +13,7 @@ const HEALTHY: &str = "active Healthy with 1 known peer";
 const MIB: u64 = 1 << 20;
 
 /// Overwrites the beginning of the database and of the WAL, and starts etcd again.
-const DAMAGE: &str = "systemctl stop snap.etcd.etcd
+pub(super) const DAMAGE: &str = "systemctl stop snap.etcd.etcd
 for file in $(find /var/snap/etcd/current/ -name db -o -name '*.wal'); do
     dd if=/dev/urandom of=$file bs=4k count=8 conv=notrunc status=none
 done";

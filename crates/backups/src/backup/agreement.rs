@@ -13,6 +13,7 @@ use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::timeout;
 
+use crate::catalog::Supplier;
 use crate::comparison;
 use crate::coordinator::Votes;
 
@@ -82,13 +83,27 @@ pub(crate) async fn ensure_undisputed(client: &Client) -> Result<()> {
 }
 
 /// Compares the members, and records any divergence for the hooks. A comparison without a result stops no backup.
-pub(crate) async fn find_divergence(client: &Client) -> Option<Divergence> {
-    let compared = Box::pin(comparison::run_promptly(client)).await;
-    let comparison =
-        compared.inspect_err(|error| tracing::warn!("cannot compare the members: {error:#}")).ok()?;
-    let Verdict::Diverged(found) = comparison.verdict() else { return None };
+pub(crate) async fn scan(client: &Client) -> Scan {
+    let comparison = match Box::pin(comparison::run_promptly(client)).await {
+        Ok(comparison) => comparison,
+        Err(error) => {
+            tracing::warn!("cannot compare the members: {error:#}");
+            return Scan { divergence: None, has_majority: false };
+        }
+    };
+    let has_majority = comparison.agreed().is_some();
+    let Verdict::Diverged(found) = comparison.verdict() else {
+        return Scan { divergence: None, has_majority };
+    };
     tracing::error!("the members' data differs: {}", comparison.lines().replace('\n', "; "));
-    Some(found)
+    Scan { divergence: Some(found), has_majority }
+}
+
+/// What a comparison of the members has found.
+pub(crate) struct Scan {
+    pub divergence: Option<Divergence>,
+    /// A majority of the voters has the same data.
+    pub has_majority: bool,
 }
 
 /// When a full backup does without the members' scan of their keys, which blocks their requests.
@@ -116,24 +131,27 @@ impl Shortcuts {
 /// Fails if this member must not supply a full backup. That copies old values too, which only a hash can check.
 ///
 /// Unless one of the `shortcuts` applies, the scan decides. Only the scan records or clears a divergence.
-pub(crate) async fn ensure_same_data(client: &Client, shortcuts: Shortcuts) -> Result<()> {
+pub(crate) async fn ensure_same_data(client: &Client, shortcuts: Shortcuts) -> Result<Supplier> {
     let status = client.status().await?;
     let members = client.members().await?;
     let voters = members.iter().filter(|member| !member.learner).count();
+    let member = status.member;
     if voters == 1 {
-        return Ok(());
+        return Ok(Supplier { member, is_confirmed: true });
     }
     comparison::ensure_sound(client).await?;
     let earlier = comparison::recorded(client, status.cluster, &members).await?;
     if earlier.is_none() && shortcuts.apply(client, &members).await {
-        return ensure_undisputed(client).await;
+        ensure_undisputed(client).await?;
+        return Ok(Supplier { member, is_confirmed: false });
     }
-    let found = find_divergence(client).await;
+    let Scan { divergence: found, has_majority } = scan(client).await;
     // The voter that is down may form a majority against this member, unless one has already named another.
     let is_undecided = matches!(&found, Some(Divergence::Split(compared)) if compared.len() < voters);
     ensure!(!is_undecided || matches!(earlier, Some(Divergence::Odd(_))), Disputed);
-    comparison::ensure_not_odd(found, status.member)?;
-    ensure_undisputed(client).await
+    comparison::ensure_not_odd(found, member)?;
+    ensure_undisputed(client).await?;
+    Ok(Supplier { member, is_confirmed: has_majority })
 }
 
 async fn have_same_stored_hash(client: &Client, members: &[Member], revision: i64) -> Result<bool> {

@@ -107,7 +107,7 @@ pub async fn of_backup(rebuild: &Rebuild<'_>, taker: Taker<'_>, id: Point) -> Re
     let revision = next.map_or(logged, |next| logged.min(next.id.revision));
     let plan = plan::to_revision(history, revision, Some(id))?;
 
-    let is_last = next.is_none() && history.id() == histories[0].id();
+    let is_last = next.is_none() && !plan.full.is_suspect && history.id() == histories[0].id();
     if is_last
         && settings.has_log()
         && member::lineage(client, &source, settings, u32::MAX).await? != Lineage::Foreign

@@ -17,7 +17,7 @@ use tempfile::NamedTempFile;
 
 use super::agreement;
 pub use super::agreement::Shortcuts;
-use crate::built_in::limit::{BackupSize, REMEDY, Shortage, Usage};
+use crate::built_in::limit::{BackupSize, Shortage, Usage};
 use crate::built_in::measure;
 use crate::catalog::listing::{self, Depth};
 use crate::catalog::{FORMAT, Manifest};
@@ -55,7 +55,7 @@ pub struct Taker<'a> {
 
 /// The error for a backup that the built-in store has no space for.
 #[derive(Debug, thiserror::Error)]
-#[error("{shortage}; {REMEDY}")]
+#[error("{shortage}; {}", shortage.remedy())]
 pub(crate) struct DoesNotFit {
     pub size: BackupSize,
     shortage: Shortage,
@@ -67,7 +67,7 @@ impl Taker<'_> {
         let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
         progress.say("comparing the members");
-        Box::pin(agreement::ensure_same_data(client, self.shortcuts)).await?;
+        let supplier = Box::pin(agreement::ensure_same_data(client, self.shortcuts)).await?;
         let path = scratch_dir.join("full.db");
         let mut at = Timestamp::ZERO;
         let open = |bytes| {
@@ -88,7 +88,7 @@ impl Taker<'_> {
         let bytes = packed.as_file().metadata()?.len();
         self.check_fit(BackupSize { snapshot_bytes: snapshot.bytes, packed_bytes: bytes }).await?;
         let is_encrypted = !settings.recipients.is_empty();
-        let full = Full { timeline, id, is_encrypted, bytes: Some(bytes), is_damaged: false };
+        let full = Full::new(timeline, id, is_encrypted, Some(bytes));
         let name = format!("{}/{}", settings.source, full.object());
         let sent = store
             .writer(settings)
@@ -111,6 +111,7 @@ impl Taker<'_> {
             users: Some(users),
             manifest_crc32c: None,
             applied_retention: self.applies_retention.then(|| settings.retention()),
+            supplier: Some(supplier),
         };
         manifest.manifest_crc32c = Some(manifest.checksum());
         store

@@ -110,7 +110,7 @@ struct OwnFolder<'a> {
 
 impl Deleter for OwnFolder<'_> {
     async fn mark(&self, expiry: Expiry) -> Result<()> {
-        self.writer.put_expiry_mark(&self.source.path(&expiry.to_string())).await
+        self.writer.put_mark(&self.source.path(&expiry.to_string())).await
     }
 
     async fn delete(&self, expired: Expired) -> Result<()> {

@@ -2,7 +2,9 @@
 //!
 //! Invariant: a store at its limit, a backup in progress and the spool together leave the reserve free.
 
-use etcd_charm_ports::host::disk::human;
+use etcd_charm_ports::host::disk::{Inodes, NEEDED_INODES, human};
+use etcd_charm_rules::world::backups::PauseCause;
+use etcd_charm_rules::world::reserve::reserved_inodes;
 use etcd_charm_rules::world::room::for_member;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +21,20 @@ pub(crate) struct Disk {
     /// The store's full backups, except one in progress.
     pub fulls_bytes: u64,
     pub spool_bytes: u64,
+    /// `None` if the file system has no fixed number of inodes.
+    pub inodes: Option<Inodes>,
+}
+
+impl Disk {
+    /// Whether fewer inodes are free than should stay free for etcd.
+    pub fn is_short_of_inodes(&self) -> bool {
+        self.inodes.is_some_and(|inodes| inodes.free < reserved_inodes(inodes))
+    }
+
+    /// How many more files can be created before the service stops; `None` if it has stopped, or there is no such limit.
+    pub fn spare_inodes(&self) -> Option<u64> {
+        self.inodes?.free.checked_sub(NEEDED_INODES)
+    }
 }
 
 /// The part that takes a pass over every segment.
@@ -30,6 +46,8 @@ pub(crate) struct Logs {
     pub recent_bytes: u64,
     /// The copies of other units' stores that an operator has made for a restore.
     pub copies_bytes: u64,
+    /// How many files the change log and the full backups have.
+    pub files: u64,
 }
 
 /// The size of a full backup before and after packing.
@@ -59,14 +77,34 @@ pub(crate) enum Shortage {
         human(*backup_bytes),
         human(*limit_bytes)
     )]
-    BackupTooLarge { backup_bytes: u64, limit_bytes: u64 },
+    BackupTooLarge {
+        backup_bytes: u64,
+        limit_bytes: u64,
+        /// The limit is the highest that this disk allows, however much of it is free.
+        #[serde(default)]
+        is_highest_limit: bool,
+    },
     #[error("etcd's reserve and the built-in store need {} of free disk space, but only {} is free", human(*needed_bytes), human(*free_bytes))]
     DiskTooFull { needed_bytes: u64, free_bytes: u64 },
 }
 
-/// What an operator can do about a [`Shortage`].
-pub(crate) const REMEDY: &str = "free some space, lower quota_backend_bytes, relate a backup store, or turn the built-in store off with \
-     backup_directory=none";
+impl Shortage {
+    pub fn cause(self) -> PauseCause {
+        match self {
+            Shortage::BackupTooLarge { is_highest_limit: true, .. } => PauseCause::SmallDisk,
+            Shortage::BackupTooLarge { .. } | Shortage::DiskTooFull { .. } => PauseCause::LowSpace,
+        }
+    }
+
+    /// What an operator can do about it.
+    pub fn remedy(self) -> String {
+        let first = match self.cause() {
+            PauseCause::LowSpace => "free some space, lower quota_backend_bytes",
+            PauseCause::SmallDisk => "enlarge the disk, of which the store may take a tenth",
+        };
+        format!("{first}, relate a backup store, or turn the built-in store off with backup_directory=none")
+    }
+}
 
 /// The store on its disk.
 #[derive(Debug, Clone, Copy)]
@@ -101,11 +139,17 @@ impl Usage {
 
     /// Fails if a full backup of this size cannot be taken and kept.
     pub fn check_backup(&self, size: BackupSize) -> Result<(), Shortage> {
-        self.check_reserve(size.packed_bytes)?;
-        let limit_bytes = self.limit_bytes();
-        if size.packed_bytes > limit_bytes / 2 {
-            return Err(Shortage::BackupTooLarge { backup_bytes: size.packed_bytes, limit_bytes });
-        }
+        let backup_bytes = size.packed_bytes;
+        let check_limit = |limit_bytes: u64, is_highest_limit| {
+            if backup_bytes > limit_bytes / 2 {
+                return Err(Shortage::BackupTooLarge { backup_bytes, limit_bytes, is_highest_limit });
+            }
+            Ok(())
+        };
+        // This comes first, because no amount of free space would help.
+        check_limit(self.highest_limit_bytes(), true)?;
+        self.check_reserve(backup_bytes)?;
+        check_limit(self.limit_bytes(), false)?;
         // The snapshot and its packed copy exist at the same time.
         check_free(for_member(size.snapshot_bytes.saturating_mul(2), 0), self.disk.scratch_free_bytes)
     }
@@ -149,9 +193,19 @@ mod tests {
         let mut filled = usage(100_000, 8000 - 1000);
         filled.disk.fulls_bytes = 100 * MIB;
         filled.disk.spool_bytes = 200 * MIB;
-        filled.logs = Logs { bytes: 300 * MIB, recent_bytes: 0, copies_bytes: 400 * MIB };
+        filled.logs = Logs { bytes: 300 * MIB, recent_bytes: 0, copies_bytes: 400 * MIB, files: 0 };
         assert_eq!(filled.limit_bytes(), 2000 * MIB);
         assert_eq!(filled.bytes(), 400 * MIB, "the copy is not part of the store");
+    }
+
+    #[test]
+    fn free_space_is_advised_only_if_it_can_end_the_pause() {
+        let cause = |free_mib, packed_mib: u64| {
+            let size = BackupSize { snapshot_bytes: packed_mib * MIB, packed_bytes: packed_mib * MIB };
+            usage(8000, free_mib).check_backup(size).unwrap_err().cause()
+        };
+        assert_eq!([cause(3000, 400), cause(100, 400)], [PauseCause::LowSpace; 2]);
+        assert_eq!([cause(7900, 401), cause(100, 401)], [PauseCause::SmallDisk; 2]);
     }
 
     #[test]

@@ -50,6 +50,7 @@ fn read_disk(settings: &Settings, work: &Path) -> io::Result<Disk> {
         scratch_free_bytes: scratch_free.bytes + scratch_bytes,
         reserve_bytes: room::reserve(store, settings.quota_bytes),
         fulls_bytes,
+        inodes: free.inodes,
         spool_bytes: whole_size(&work.join(SPOOL))?,
     })
 }
@@ -92,9 +93,11 @@ pub(crate) async fn logs(settings: &Settings, newest: Option<Full>) -> Result<Lo
 fn read_logs(settings: &Settings, newest: Option<Full>) -> io::Result<Logs> {
     let mut logs = Logs::default();
     for (timeline, folder) in timelines(settings)? {
+        logs.files += files::list(folder.join("full"))?.len() as u64;
         let folder = folder.join("log");
+        logs.files += files::list(&folder)?.len() as u64;
         // A directory with a week of names takes tens of megabytes itself.
-        logs.bytes += size(&folder, &|_, _| true)?;
+        logs.bytes += whole_size(&folder)?;
         let is_recent = |name: &str, _: &Metadata| {
             Segment::parse(timeline, name)
                 .is_some_and(|segment| newest.is_none_or(|full| segment.follows(&full)))

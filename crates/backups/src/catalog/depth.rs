@@ -40,7 +40,7 @@ impl Depth {
         let is_early = |full: &&Full| full.id.revision <= revision && full.id.at <= time;
         // A backup that a wrong clock has dated early does not count once a later one has come before it.
         let early = timeline.fulls.iter().take_while(is_early);
-        let Some(base) = early.filter(|full| full.is_whole()).last() else { return 0 };
+        let Some(base) = early.filter(|full| full.is_whole() && !full.is_suspect).last() else { return 0 };
         let first = base.id.revision - margin;
         if first > origin.tip.revision { first } else { 0 }
     }

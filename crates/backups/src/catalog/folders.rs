@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 
 use super::{Source, Timeline};
 use crate::format::names::{
-    ACCEPTED, DAMAGED, Drill, Expiry, Full, LOST, MEMBER, Origin, Point, Segment, TimelineId,
+    ACCEPTED, DAMAGED, Drill, Expiry, Full, LOST, MEMBER, Origin, Point, SUSPECT, Segment, TimelineId,
 };
 use crate::store::{self, Store};
 
@@ -81,11 +81,14 @@ impl Folders for Store {
         let mut objects = Vec::new();
         let mut manifests = Vec::new();
         let mut damaged = Vec::new();
+        let mut suspect = Vec::new();
         let found = |name: &str, bytes| {
             if let Some(backup) = name.strip_suffix(".json") {
                 manifests.extend(Point::parse(backup));
             } else if let Some(object) = name.strip_suffix(DAMAGED) {
                 damaged.extend(Full::of_object(id, object, 0).map(|full| full.id));
+            } else if let Some(object) = name.strip_suffix(SUSPECT) {
+                suspect.extend(Full::of_object(id, object, 0).map(|full| full.id));
             } else {
                 objects.extend(Full::of_object(id, name, bytes));
             }
@@ -95,8 +98,12 @@ impl Folders for Store {
         manifests.sort();
         objects.sort();
         let of_manifest = |point: &Point| match objects.binary_search_by_key(point, |object| object.id) {
-            Ok(place) => Full { is_damaged: damaged.contains(point), ..objects[place] },
-            Err(_) => Full { timeline: id, id: *point, is_encrypted: false, bytes: None, is_damaged: false },
+            Ok(place) => Full {
+                is_damaged: damaged.contains(point),
+                is_suspect: suspect.contains(point),
+                ..objects[place]
+            },
+            Err(_) => Full::new(id, *point, false, None),
         };
         timeline.fulls = manifests.iter().map(of_manifest).collect();
         objects.retain(|object| manifests.binary_search(&object.id).is_err());

@@ -3,8 +3,15 @@
 //! Invariant: within a history a revision always means the same data. Each timeline has one writer, which has seen
 //! every revision follow the one before, and a timeline continues another only from a tip that both have.
 
+use std::time::Duration;
+
+use etcd_charm_rules::world::backups::StorePoint;
+
 use super::{Source, Timeline};
 use crate::format::names::{Drill, Full, Link, Point, Segment, TimelineId};
+
+/// By how much the times that two units give to the same revision may differ.
+const DATING_SLACK: Duration = Duration::from_secs(10);
 
 /// A timeline together with the parts of earlier timelines that it continues.
 #[derive(Debug, Clone)]
@@ -66,6 +73,11 @@ pub fn all(source: &Source) -> Vec<History<'_>> {
         }
     }
     all
+}
+
+/// The last revision that can be restored of the newest history that has any.
+pub fn end(histories: &[History<'_>]) -> Option<StorePoint> {
+    histories.iter().find_map(|history| Some(history.spans().pop()?.to.published(history.id())))
 }
 
 impl<'a> History<'a> {
@@ -152,6 +164,18 @@ impl<'a> History<'a> {
     pub fn last_restorable(&self) -> i64 {
         let last = self.whole_fulls().next_back().map(|full| full.id.revision);
         last.map_or(0, |last| self.chain(last).last().map_or(last, |segment| segment.last.revision))
+    }
+
+    /// Whether the change log has the revision of another store's full backup, and has it at that backup's time.
+    pub(crate) fn has_passed(&self, backup: Point) -> bool {
+        let has_revision = |segment: Segment| {
+            let revisions = segment.first.revision..=segment.last.revision;
+            revisions.contains(&backup.revision) && segment.first.at <= backup.at + DATING_SLACK
+        };
+        let is_already_beyond = |segment: Segment| {
+            segment.last.revision > backup.revision && segment.last.at + DATING_SLACK < backup.at
+        };
+        self.segments().any(has_revision) && !self.segments().any(is_already_beyond)
     }
 
     /// The drills of this history's full backups, oldest first.

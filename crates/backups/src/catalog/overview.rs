@@ -85,6 +85,9 @@ pub fn backup(source: &Source, full: &Full) -> String {
     if source.failed_drill(full).is_some() {
         line += "  DRILL FAILED";
     }
+    if full.is_suspect {
+        line += "  SUSPECT: its member diverged";
+    }
     line
 }
 

@@ -85,12 +85,15 @@ pub(crate) enum Expired {
 }
 
 impl Expired {
-    /// The names of the objects to delete, in order: a manifest before its backup, and an object before its mark of
-    /// damage. An interruption then leaves nothing that looks usable but is not.
+    /// The names of the objects to delete, in order: a manifest before its backup, and an object before its
+    /// marks. An interruption then leaves nothing that looks usable but is not.
     pub fn objects(&self) -> Vec<String> {
         match self {
             Expired::Full(full) => {
-                [vec![full.manifest()], with_mark(full.object(), full.is_damaged)].concat()
+                let mut objects = vec![full.manifest()];
+                objects.extend(with_mark(full.object(), full.is_damaged));
+                objects.extend(full.is_suspect.then(|| full.suspect_mark()));
+                objects
             }
             Expired::Segment(segment) => with_mark(segment.object(), segment.is_damaged),
             Expired::Origin(origin) => vec![origin.to_string()],

@@ -217,10 +217,10 @@ impl Coordinator {
         self.findings.as_ref().map(|findings| &findings.view)
     }
 
-    /// Whether the store may be written to: the last listing has succeeded, and no loss of all backups is waiting to be
-    /// marked.
-    pub(super) fn may_write(&self) -> bool {
-        self.listings.has_last_succeeded() && !self.misses_backups()
+    /// Whether the store may be written to: this is the unit's machine, the last listing has succeeded, and no loss of all
+    /// backups is waiting to be marked.
+    pub fn may_write(&self) -> bool {
+        self.is_on_own_machine && self.listings.has_last_succeeded() && !self.misses_backups()
     }
 
     /// Whether the store has lost all backups, and has to be marked so before anything else is written there.

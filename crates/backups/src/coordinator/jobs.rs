@@ -50,6 +50,8 @@ pub(crate) enum FullReason {
     First,
     #[display("the previous backup's manifest is damaged")]
     DamagedManifest,
+    #[display("the previous backup's member has diverged")]
+    Suspect,
     #[display("it was scheduled")]
     Scheduled,
     #[display("the previous backup belongs to an earlier history")]
@@ -215,6 +217,9 @@ impl Coordinator {
             return None;
         }
         let Some(manifest) = &view.manifest else { return Some(FullReason::DamagedManifest) };
+        if full.is_suspect {
+            return Some(FullReason::Suspect);
+        }
         if self.is_log_blocked() {
             return Some(FullReason::ShortOfSpace);
         }

@@ -10,6 +10,7 @@ use etcd_charm_rules::world::backups::{BackupReport, Figures};
 use super::Coordinator;
 use super::trouble::{Failure, Trouble, UNCONFIRMED_MAX};
 use super::view::View;
+use crate::built_in::limit::Shortage;
 use crate::time::Timestamp;
 
 /// The backups are not reported as well once the store may have lacked a write for this long.
@@ -41,6 +42,9 @@ impl Coordinator {
             lost_writes: self.lost_writes(),
             store_check: self.store_check(),
             oldest_backup_s: self.saved.store.oldest.map(|full| full.id.at.as_secs()),
+            store_end: self.store_end(),
+            short_history: self.short_history(),
+            pause_cause: self.saved.shortage().map(Shortage::cause).unwrap_or_default(),
             drill_needs_memory_bytes: self.jobs.drill_needs_memory_bytes,
         }
     }

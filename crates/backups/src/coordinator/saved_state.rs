@@ -12,7 +12,7 @@ use super::lag::Lag;
 use super::previous_stores::PreviousStore;
 use super::retention_delay::RetentionDelay;
 use super::reversion::Reversion;
-use super::space::{Pause, RecentLimits};
+use super::space::{Pause, RecentLimits, Trim};
 use super::store_check::StoreAccess;
 use crate::built_in::limit::Shortage;
 use crate::catalog::Source;
@@ -135,6 +135,11 @@ pub struct KnownStore {
     pub(super) pause: Option<Pause>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) limits: Option<RecentLimits>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) last_trim: Option<Trim>,
+    /// How many files the built-in store had when its disk became short of inodes, for as long as that lasts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) files_allowed: Option<u64>,
     /// The options with which the service last started. Unlike the other fields, this one outlasts a change of store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) retention: Option<Retention>,
@@ -289,7 +294,7 @@ impl SavedState {
     /// those of the landmarks, and retention would take them for expired.
     pub fn forget_lost_landmarks(&mut self, source: &Source) {
         let Some(last) = self.store.landmarks.last() else { return };
-        if !source.fulls().any(|full| *full == last.full) {
+        if !source.fulls().any(|full| (full.timeline, full.id) == (last.full.timeline, last.full.id)) {
             self.store.landmarks.clear();
         }
     }

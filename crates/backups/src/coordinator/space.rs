@@ -6,11 +6,15 @@
 //! A lower limit applies only once it has lasted a day, so that a nightly job's large file or a mistyped quota deletes
 //! no history. etcd's reserve has no such delay: the store pauses as soon as that is not free.
 //!
+//! While the disk is short of inodes, the store keeps no more files than it had when that shortage began. So another
+//! program's files cost it no history that it already has.
+//!
 //! Invariants: no segment takes the store beyond its limit; a full backup starts above the limit only if nothing else can
 //! be deleted; the newest full backup and its change log are never deleted for space.
 
 use std::time::Duration;
 
+use etcd_charm_rules::world::backups::{ShortHistory, StoreLimit};
 use serde::{Deserialize, Serialize};
 
 use super::lag::Lag;
@@ -28,6 +32,8 @@ const TRIMMED_ABOVE_PERCENT: u64 = 90;
 const SURVEY_INTERVAL: Duration = Duration::from_mins(10);
 /// How long a lower limit must last at least before it applies.
 const LOWER_LIMIT_DELAY: Duration = Duration::from_hours(24);
+/// A history that the limit has cut below this length is reported, unless the change log's window is shorter still.
+const EXPECTED_HISTORY: Duration = Duration::from_hours(24);
 /// A file takes whole blocks of this size.
 const BLOCK_BYTES: u64 = 4096;
 /// What a segment's name takes in its directory, with the slack of the directory's index.
@@ -77,6 +83,15 @@ pub(super) enum Pause {
     CatchingUp,
 }
 
+/// A deletion of the oldest history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Trim {
+    #[serde(rename = "at-s")]
+    at: ServiceTime,
+    limit: StoreLimit,
+}
+
 /// The highest limits that were measured in the present period of [`LOWER_LIMIT_DELAY`], and in the one before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -114,6 +129,9 @@ impl Coordinator {
     /// Notes a measurement of the disk, and pauses the store if etcd's reserve is no longer free.
     pub fn note_disk(&mut self, disk: Disk) {
         self.space.disk = Some(disk);
+        let files = self.usage().map(|usage| usage.logs.files);
+        let allowed = &mut self.saved.store.files_allowed;
+        *allowed = allowed.or(files).filter(|_| disk.is_short_of_inodes());
         if let Some(Err(shortage)) = self.usage().map(|usage| usage.check_reserve(0)) {
             self.pause(shortage);
         }
@@ -142,11 +160,12 @@ impl Coordinator {
         self.saved.store.limits = Some(known.with(usage.limit_bytes(), self.now()));
     }
 
-    pub fn note_uploaded(&mut self, segment: &Segment, bytes: u64) {
+    pub(super) fn count_upload(&mut self, segment: &Segment, bytes: u64) {
         let bytes = space_for(bytes);
         self.space.uploaded_bytes += bytes;
         let Some(survey) = &mut self.space.survey else { return };
         survey.logs.bytes += bytes;
+        survey.logs.files += 1;
         if survey.start.newest.is_none_or(|full| segment.follows(&full)) {
             survey.logs.recent_bytes += bytes;
         }
@@ -190,10 +209,26 @@ impl Coordinator {
 impl Coordinator {
     /// Whether the oldest history has to go. Without a quorum none does, because the cluster may have to be restored.
     pub fn is_trimming_due(&self) -> bool {
-        let Some(usage) = self.usage() else { return false };
+        self.reached_limit().is_some() && !self.is_exhausted() && self.ready().is_some()
+    }
+
+    fn reached_limit(&self) -> Option<StoreLimit> {
+        let usage = self.usage()?;
         let wanted_bytes = usage.bytes() + usage.disk.spool_bytes;
-        let is_short = wanted_bytes > self.limit_bytes() / 100 * TRIMMED_ABOVE_PERCENT;
-        is_short && !self.is_exhausted() && self.ready().is_some()
+        if wanted_bytes > self.limit_bytes() / 100 * TRIMMED_ABOVE_PERCENT {
+            return Some(StoreLimit::Bytes(self.limit_bytes()));
+        }
+        // Without spare inodes nothing is recorded, so a deletion would lose history and gain none.
+        usage.disk.spare_inodes()?;
+        (usage.logs.files > self.saved.store.files_allowed?).then_some(StoreLimit::Inodes)
+    }
+
+    /// How far the history reaches, if a limit has cut it below what an operator expects.
+    pub(super) fn short_history(&self) -> Option<ShortHistory> {
+        let expected = EXPECTED_HISTORY.min(self.settings.log_window());
+        let trim = self.saved.store.last_trim.filter(|trim| self.now() < trim.at + expected)?;
+        let length = self.time().latest.since(self.saved.store.oldest?.id.at);
+        (length < expected).then_some(ShortHistory { length_s: length.as_secs(), limit: trim.limit })
     }
 
     /// What is deleted for space from `source`, which is listed completely.
@@ -203,6 +238,9 @@ impl Coordinator {
         }
         let pruning = Pruning::of_oldest(source);
         self.space.survey.as_mut()?.is_exhausted = pruning.is_none();
+        if pruning.is_some() {
+            self.saved.store.last_trim = self.reached_limit().map(|limit| Trim { at: self.now(), limit });
+        }
         pruning
     }
 
@@ -226,11 +264,20 @@ impl Coordinator {
         usage.logs.recent_bytes > left_bytes / 2
     }
 
-    /// Whether segments wait for space that only a new full backup can free.
+    /// Whether the change log needs space or inodes that only a new full backup can free.
     pub(super) fn is_log_blocked(&self) -> bool {
-        let Some(usage) = self.usage() else { return false };
+        let Some(usage) = self.usage().filter(|_| self.is_exhausted()) else { return false };
         let waiting_bytes = usage.disk.spool_bytes;
-        self.is_exhausted() && waiting_bytes > 0 && usage.bytes() + waiting_bytes > self.limit_bytes()
+        if waiting_bytes > 0 && usage.bytes() + waiting_bytes > self.limit_bytes() {
+            return true;
+        }
+        // The backup waits until the store has half of the inodes that it can get, or it would follow every write.
+        let has_half = usage.disk.spare_inodes().is_some_and(|spare| usage.logs.files > spare);
+        has_half && self.reached_limit() == Some(StoreLimit::Inodes) && self.has_log_after_backup()
+    }
+
+    fn has_log_after_backup(&self) -> bool {
+        self.view().is_some_and(|view| view.log_bytes > 0)
     }
 
     /// Whether the full backup that is due may start. If it does not fit, the store pauses.

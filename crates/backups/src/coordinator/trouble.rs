@@ -14,7 +14,7 @@ use etcd_charm_rules::world::limits::{BACKUP_OVERDUE_S, LOG_FAR_BEHIND_S};
 use super::Coordinator;
 use super::jobs::DRILL_INTERVAL;
 use super::lineage::{MISSING, SUPERSEDED};
-use crate::built_in::limit::{REMEDY, Shortage};
+use crate::built_in::limit::Shortage;
 use crate::catalog::flaws::Flaw;
 use crate::time::Timestamp;
 
@@ -79,7 +79,7 @@ pub(crate) struct Cause(Option<String>);
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub(crate) enum Warning {
     TaskFails(String),
-    #[display("paused, because {_0}: {REMEDY}")]
+    #[display("paused, because {_0}: {}", _0.remedy())]
     Paused(Shortage),
     /// Trouble that may date from before the service's start.
     Remembered(LastingTrouble),

@@ -1,5 +1,7 @@
 //! Which of this unit's origins and segments go to the store. Pure.
 
+use etcd_charm_rules::world::backups::StorePoint;
+
 use super::Coordinator;
 use super::saved_state::OwnTimeline;
 use crate::catalog::Source;
@@ -46,6 +48,17 @@ impl Coordinator {
     pub fn note_sent(&mut self, origin: Origin) {
         self.unsent_origins.retain(|unsent| *unsent != origin);
         self.list_again();
+    }
+
+    pub fn note_uploaded(&mut self, segment: &Segment, bytes: u64) {
+        self.last_uploaded = Some(segment.last.published(segment.timeline));
+        self.count_upload(segment, bytes);
+    }
+
+    /// The last revision in the store. The last listing alone would lack up to 15 seconds of this unit's uploads.
+    pub(super) fn store_end(&self) -> Option<StorePoint> {
+        let listed = self.view()?.end?;
+        self.last_uploaded.filter(|uploaded| uploaded.follows(&listed)).or(Some(listed))
     }
 
     /// Whether a waiting segment is uploaded, kept or deleted. One of a timeline that this unit does not know is

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_charm_ports::etcd::MemberId;
 use etcd_charm_rules::options::Calendar;
-use etcd_charm_rules::world::backups::Settings;
+use etcd_charm_rules::world::backups::{Settings, StorePoint};
 
 use super::lineage::Lineage;
 use super::saved_state::SavedState;
@@ -33,6 +33,8 @@ pub(crate) struct View {
     pub plain: usize,
     /// When the last full backup of any history was taken.
     pub full_taken: Timestamp,
+    /// The last revision that can be restored of any history.
+    pub end: Option<StorePoint>,
     pub newest: Option<TimelineId>,
     pub tip: Option<Tip>,
     /// The latest time that an object of the newest timeline names.
@@ -81,6 +83,7 @@ impl View {
             accepted: source.accepted.clone(),
             plain: source.fulls().filter(is_plain).count(),
             full_taken: taken.filter(|at| *at <= now).max().unwrap_or_default(),
+            end: history::end(&histories),
             ..View::default()
         };
         if settings.has_log() {

@@ -8,6 +8,7 @@
 //! expired_TIMELINE_TIME-REVISION                       what is missing before this is no loss
 //! TIMELINE/full/BACKUP.db.zst[.age]                    BACKUP is TIME-REVISION
 //! TIMELINE/full/BACKUP.json                            written last: without it there is no backup
+//! TIMELINE/full/BACKUP.db.zst[.age].suspect            its member was later found to have diverged
 //! TIMELINE/log/LAST-FIRST-FROM-TO[-FINGERPRINT-CRC].zst[.age]
 //! ```
 //!
@@ -17,6 +18,7 @@ use std::fmt;
 
 use etcd_charm_ports::etcd::{ClusterId, Revision};
 use etcd_charm_ports::times;
+use etcd_charm_rules::world::backups::StorePoint;
 use serde::{Deserialize, Serialize};
 
 use crate::time::Timestamp;
@@ -33,6 +35,8 @@ pub const MEMBER: &str = "member-";
 pub const ACCEPTED: &str = "accepted-";
 /// The suffix of the object that marks another as damaged, because it was read back different from how it was written.
 pub(crate) const DAMAGED: &str = ".damaged";
+/// The suffix of the object that marks a full backup as suspect.
+pub(crate) const SUSPECT: &str = ".suspect";
 
 /// The name of a timeline's folder. Later timelines are greater, whatever any clock says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -92,6 +96,22 @@ impl Point {
         let (at, number) = name.split_once('-')?;
         let point = Point { revision: revision(number)?, at: of_stamp(at)? };
         (point.to_string() == name).then_some(point)
+    }
+
+    /// This point of a timeline, as other units are told of it.
+    pub fn published(self, timeline: TimelineId) -> StorePoint {
+        StorePoint {
+            revision: self.revision,
+            at_ms: self.at.as_millis(),
+            cluster: timeline.cluster,
+            era: timeline.era.unwrap_or(0),
+        }
+    }
+}
+
+impl From<StorePoint> for Point {
+    fn from(point: StorePoint) -> Point {
+        Point { revision: point.revision, at: Timestamp::from_millis(point.at_ms) }
     }
 }
 
@@ -188,13 +208,21 @@ pub struct Full {
     /// The size of the backup's object; `None` if only its manifest is there.
     pub bytes: Option<u64>,
     pub is_damaged: bool,
+    /// The backup may have wrong values, because its member was later found to have diverged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_suspect: bool,
 }
 
 impl Full {
     pub fn of_object(timeline: TimelineId, name: &str, bytes: u64) -> Option<Full> {
         let (stem, is_encrypted) = stem(name)?;
         let id = Point::parse(stem.strip_suffix(".db")?)?;
-        Some(Full { timeline, id, is_encrypted, bytes: Some(bytes), is_damaged: false })
+        Some(Full::new(timeline, id, is_encrypted, Some(bytes)))
+    }
+
+    /// A backup without any mark.
+    pub fn new(timeline: TimelineId, id: Point, is_encrypted: bool, bytes: Option<u64>) -> Full {
+        Full { timeline, id, is_encrypted, bytes, is_damaged: false, is_suspect: false }
     }
 
     pub fn is_whole(&self) -> bool {
@@ -203,6 +231,10 @@ impl Full {
 
     pub fn object(&self) -> String {
         format!("{}/full/{}.db{}", self.timeline, self.id, suffix(self.is_encrypted))
+    }
+
+    pub(crate) fn suspect_mark(&self) -> String {
+        format!("{}{SUSPECT}", self.object())
     }
 
     pub fn manifest(&self) -> String {

@@ -88,7 +88,12 @@ pub fn read(object: impl BufRead, segment: &Segment, keys: &Keys) -> Result<Vec<
         ensure!(changes <= CHANGES_MAX, "it has more than {CHANGES_MAX} changes");
         let revision = Revision::decode_length_delimited(&mut rest).ok();
         let revision = revision.filter(|revision| revision.number == number && !revision.changes.is_empty());
-        revisions.push(revision.with_context(|| format!("it is missing revision {number}"))?);
+        let mut revision = revision.with_context(|| format!("it is missing revision {number}"))?;
+        // Format 1 knows only when a revision has arrived.
+        if !segment.timeline.is_proved() {
+            revision.after_ms = revision.at_ms;
+        }
+        revisions.push(revision);
     }
     ensure!(rest.is_empty(), "it contains more data than its name indicates");
     Ok(revisions)

@@ -13,6 +13,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use etcd_charm_ports::etcd::Revision;
+
 use super::plan::{self, Plan};
 use super::refusal::Unavailable;
 use crate::catalog::history::History;
@@ -91,7 +93,7 @@ pub fn plan(
         let revision = held.since.revision;
         // A later full backup may have the same revision, but other users.
         let by_then = history.whole_fulls().rfind(|full| full.id.at <= at && full.id.revision <= revision);
-        let base = base.or(by_then.map(|full| full.id));
+        let base = base.or(by_then.filter(|full| !full.is_suspect).map(|full| full.id));
         plans.push((revision, plan::to_revision(history, revision, base)));
     }
     let best = plans.into_iter().max_by_key(|(revision, plan)| (*revision, plan.is_ok()));
@@ -118,6 +120,12 @@ fn is_kin(other: TimelineId, own: TimelineId) -> bool {
 }
 
 impl Stretch {
+    /// The stretch of a single revision.
+    pub(crate) fn of(revision: &Revision) -> Stretch {
+        let last = Point::of(revision);
+        Stretch { first: Point { at: Timestamp::from_millis(revision.after_ms), ..last }, last }
+    }
+
     fn has(&self, revision: i64) -> bool {
         (self.first.revision..=self.last.revision).contains(&revision)
     }

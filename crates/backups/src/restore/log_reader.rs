@@ -17,12 +17,11 @@ use super::by_time::Stretch;
 use super::plan::Plan;
 use super::refusal::BadRequest;
 use crate::format::codec::{Keys, OtherKey};
-use crate::format::names::{Point, Segment};
+use crate::format::names::Segment;
 use crate::format::segment;
 use crate::progress::Progress;
 use crate::room;
 use crate::store::Store;
-use crate::time::Timestamp;
 
 /// How many segments are downloaded at a time. Each must arrive within a minute, which takes a megabyte a second.
 const AT_ONCE: usize = 16;
@@ -55,7 +54,7 @@ pub struct Reader<'a> {
 impl Reader<'_> {
     /// Downloads a segment, and returns for each of its revisions between which two times it happened.
     pub async fn times(&self, source: &str, segment: &Segment) -> Result<Vec<Stretch>> {
-        self.summarize(source, segment, |revision| stretch(revision, segment)).await
+        self.summarize(source, segment, Stretch::of).await
     }
 
     /// Downloads a segment, and returns for each of its revisions a digest that is equal in all units' recordings.
@@ -248,14 +247,6 @@ fn has_changed(mut object: impl Read + Seek, segment: &Segment) -> bool {
     let mut bytes = Vec::new();
     let is_read = object.rewind().and_then(|()| object.read_to_end(&mut bytes)).is_ok();
     is_read && segment.sums.is_some_and(|sums| sums.crc32c != crc32c::crc32c(&bytes))
-}
-
-fn stretch(revision: &Revision, segment: &Segment) -> Stretch {
-    let last = Point::of(revision);
-    // Format 1 knows only when a revision has arrived.
-    let after =
-        if segment.timeline.is_proved() { Timestamp::from_millis(revision.after_ms) } else { last.at };
-    Stretch { first: Point { at: after, ..last }, last }
 }
 
 /// A segment, and the first and the last of its revisions that count: those of format 1 may overlap.

@@ -24,13 +24,23 @@ impl Plan {
 }
 
 /// The plan for this revision of one history. It starts from the full backup `base`, or else from the last whole one
-/// that is not after the revision.
+/// that is neither after the revision nor suspect.
 pub(crate) fn to_revision(
     history: &History<'_>,
     revision: i64,
     base: Option<Point>,
 ) -> Result<Plan, Unavailable> {
-    let full = starting_backup(history, revision, base)?;
+    let nearest = starting_backup(history, revision, base)?;
+    let plan = from_backup(history, nearest, revision)?;
+    if base.is_some() || !nearest.is_suspect {
+        return Ok(plan);
+    }
+    let sound = history.whole_fulls().rfind(|full| full.id < nearest.id && !full.is_suspect);
+    let plan = sound.and_then(|full| from_backup(history, *full, revision).ok());
+    plan.ok_or(Unavailable::SuspectBackup(nearest.id))
+}
+
+fn from_backup(history: &History<'_>, full: Full, revision: i64) -> Result<Plan, Unavailable> {
     let source = history.source.name.clone();
     let timeline = history.id();
     if !full.is_whole() {
@@ -83,8 +93,10 @@ pub(crate) fn of_revision(
     revision: i64,
     base: Option<Point>,
 ) -> Result<Plan, Unavailable> {
-    if let Some(plan) = histories.iter().find_map(|history| to_revision(history, revision, base).ok()) {
-        return Ok(plan);
+    let mut plans = histories.iter().map(|history| to_revision(history, revision, base));
+    // An older history must not stand in for a suspect backup, because it may have other data at that revision.
+    if let Some(found) = plans.find(|plan| matches!(plan, Ok(_) | Err(Unavailable::SuspectBackup(_)))) {
+        return found;
     }
     let closest = histories.iter().rev().max_by_key(|history| {
         let mut fulls = history.fulls.iter().map(|full| full.id.revision);
@@ -99,11 +111,12 @@ pub(crate) fn last_history<'h, 'a>(histories: &'h [History<'a>]) -> Result<&'h H
     histories.iter().find(|history| !history.fulls.is_empty()).ok_or(Unavailable::NoBackup)
 }
 
-/// The plan for the full backup `base`, or else the last one, without the change log.
+/// The plan for the full backup `base`, or else the last one. It needs the change log only if the last one is suspect.
 pub(crate) fn of_backup(histories: &[History<'_>], base: Option<Point>) -> Result<Plan, Unavailable> {
     let history = last_history(histories)?;
-    let base = base.or(history.fulls.last().map(|full| full.id));
-    to_revision(history, base.map_or(0, |id| id.revision), base)
+    let last = history.fulls.last();
+    let revision = base.or(last.map(|full| full.id)).map_or(0, |id| id.revision);
+    to_revision(history, revision, base.or(last.filter(|full| !full.is_suspect).map(|full| full.id)))
 }
 
 /// The plan for the highest revision that any object of the last history names. A hole before that revision is thus an
@@ -153,6 +166,21 @@ mod tests {
         assert!(plan(31, None).unwrap_err().to_string().contains("ends at revision 30"));
         assert!(plan(4, None).unwrap_err().to_string().contains("at or before revision 4"));
         assert!(plan(9, Some(point(11))).unwrap_err().to_string().contains("is later than revision 9"));
+    }
+
+    #[test]
+    fn a_suspect_backup_is_used_only_by_its_id() {
+        let mut marked = timeline(id(2), &[5, 10, 20], &[(6, 12), (15, 25)]);
+        marked.fulls[1].is_suspect = true;
+        marked.fulls[2].is_suspect = true;
+        let source = source([timeline(id(1), &[1], &[(2, 30)]), marked]);
+        let all = history::all(&source);
+        let start = |plan: Result<Plan, Unavailable>| plan.map(|plan| plan.full.id.revision);
+        assert_eq!(start(of_revision(&all, 11, None)), Ok(5));
+        for plan in [of_revision(&all, 22, None), of_latest(&all, None), of_backup(&all, None)] {
+            assert_eq!(start(plan), Err(Unavailable::SuspectBackup(point(20))));
+        }
+        assert_eq!(start(of_revision(&all, 22, Some(point(20)))), Ok(20));
     }
 
     #[test]

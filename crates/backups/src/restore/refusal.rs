@@ -130,6 +130,7 @@ pub enum Unavailable {
     NoBackup,
     DamagedBackup(String),
     MissingBackup(String),
+    SuspectBackup(Point),
     BackupTooLate { backup: Point, wanted: i64 },
     RevisionTooEarly(i64),
     LogEnds { folder: String, reached: i64, wanted: i64 },
@@ -152,6 +153,11 @@ impl Unavailable {
             Self::NoBackup => "there is no backup".to_owned(),
             Self::DamagedBackup(object) => format!("{object} is damaged"),
             Self::MissingBackup(object) => format!("{object} is missing"),
+            Self::SuspectBackup(id) => format!(
+                "{}, and the change log leads from no earlier backup; it is used only if {} names it",
+                suspicion(*id),
+                BACKUP.of(front).trim_end()
+            ),
             Self::BackupTooLate { backup, wanted } => {
                 format!("the backup {backup} is later than revision {wanted}")
             }
@@ -205,6 +211,10 @@ impl Unavailable {
     }
 }
 
+fn suspicion(backup: Point) -> String {
+    format!("the backup {backup} may have wrong values, because its member was later found to have diverged")
+}
+
 fn see_list(front: Front) -> String {
     format!("{} shows what can be restored", LIST.of(front))
 }
@@ -220,6 +230,7 @@ pub enum Warning {
     EarlierHistory,
     MemberIsBehind(i64),
     FailedDrill(Point),
+    SuspectBackup(Point),
 }
 
 impl Warning {
@@ -250,6 +261,7 @@ impl Warning {
                 "this unit's member is only at revision {revision}: either the member is behind, or the \
                  cluster was reverted to an earlier state after this backup"
             ),
+            Self::SuspectBackup(backup) => suspicion(backup),
             Self::FailedDrill(backup) => format!(
                 "the drill of the backup {backup} has failed, so this may not be the data that the cluster \
                  had: check the data, or start from an earlier backup with {}",

@@ -68,6 +68,14 @@ pub fn backup_id(id: &str) -> Result<Option<Point>, BadRequest> {
 }
 
 impl Target {
+    /// The target that gives the keys of another unit's full backup, if only one history of `source` has its revision.
+    pub fn in_place_of(backup: Point, source: &Source) -> Option<Target> {
+        let mut histories = history::all(source);
+        histories.retain(|history| plan::to_revision(history, backup.revision, None).is_ok());
+        let [only] = &histories[..] else { return None };
+        only.has_passed(backup).then_some(Target { until: Until::Revision(backup.revision), backup: None })
+    }
+
     /// How much of the change log has to be listed.
     pub fn depth(self) -> Depth {
         let base = self.backup.map_or(i64::MAX, |backup| backup.revision);
@@ -91,7 +99,7 @@ impl Target {
     /// A target that still leads to this one's `plan` after time has passed and the store has grown.
     pub fn pinned(self, source: &Source, plan: &Plan) -> Target {
         let backup = Some(plan.full.id);
-        if self.until == Until::Backup {
+        if self.until == Until::Backup && plan.segments.is_empty() {
             return Target { backup, ..self };
         }
         let by_revision = Target { until: Until::Revision(plan.revision), backup };
@@ -180,6 +188,9 @@ pub(crate) fn choose(
     if histories.first().is_some_and(|history| history.source.failed_drill(&plan.full).is_some()) {
         warnings.push(Warning::FailedDrill(plan.full.id));
     }
+    if plan.full.is_suspect {
+        warnings.push(Warning::SuspectBackup(plan.full.id));
+    }
     Ok(Choice { plan, warnings })
 }
 
@@ -238,6 +249,20 @@ mod tests {
             let checked = plan(&before, target);
             assert_eq!(plan(&after, target.pinned(&before, &checked)), checked, "{until:?}");
         }
+    }
+
+    #[test]
+    fn the_log_replaces_another_units_backup_only_if_one_history_has_its_revision_at_its_time() {
+        let logged = timeline(id(1), &[5], &[(6, 50), (51, 52), (53, 100)]);
+        let until = |source: &Source, revision, at| {
+            Target::in_place_of(Point { revision, at: point(at).at }, source).map(|target| target.until)
+        };
+        let one = source([logged.clone()]);
+        assert_eq!(until(&one, 50, 51), Some(Until::Revision(50)));
+        assert_eq!(until(&one, 50, 70), None, "the cluster was beyond that revision by then");
+        assert_eq!(until(&one, 53, 20), None, "the revision had not happened by then");
+        assert_eq!([until(&one, 4, 4), until(&one, 101, 101)], [None, None]);
+        assert_eq!(until(&source([logged, timeline(id(2), &[40], &[(41, 60)])]), 50, 51), None);
     }
 
     #[test]

@@ -86,6 +86,7 @@ impl Stage {
             location: Location::Bucket(Box::new(Bucket::read(&bag, &bag, "backups").unwrap())),
             quota_bytes: 0,
             certificates: String::new(),
+            addresses: Default::default(),
             proxies: Default::default(),
             schedule: "yearly".to_owned(),
             keep: 1,

@@ -126,6 +126,9 @@ impl<'a> Lister<'a> {
     /// directory on which nothing is mounted gets neither, and so stays without backups.
     async fn mark(&self, source: &Source) -> Result<()> {
         let shared = self.shared;
+        if !shared.coordinator().is_on_own_machine() {
+            return Ok(());
+        }
         let store = shared.store()?;
         let writer = store.writer(&shared.settings);
         let is_missing = shared.coordinator().misses_backups();

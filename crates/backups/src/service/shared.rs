@@ -39,6 +39,7 @@ pub(super) struct Places {
 /// The activities of the service that can fail, the likeliest cause of the others' failures first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
+    Address,
     Member,
     ListNew,
     Measure,
@@ -51,6 +52,7 @@ pub(super) enum Task {
     ReadBack,
     Prune,
     Trim,
+    MarkSuspects,
 }
 
 /// Since when a task has been failing, and its last error.
@@ -190,6 +192,7 @@ impl Shared {
             Err(error) => {
                 let why = in_one_line(error);
                 let problem = match task {
+                    Task::Address => Some(BackupProblem::OtherAddress),
                     Task::Member => Some(BackupProblem::MemberSilent),
                     _ => store::problem_of(error),
                 };

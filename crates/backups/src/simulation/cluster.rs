@@ -9,6 +9,7 @@ use crate::time::Timestamp;
 /// An index into [`Etcd::states`]. Two states with the same revision are still different data.
 pub type State = usize;
 
+#[derive(Clone)]
 pub struct Origin {
     pub revision: i64,
     /// The state that one write has turned into this one; none after a restore or a recovery.
@@ -21,6 +22,7 @@ pub struct Origin {
 }
 
 /// A time in which a cluster had a state. One that is set back has a state twice.
+#[derive(Clone)]
 pub struct Spell {
     pub state: State,
     pub from: Timestamp,
@@ -58,6 +60,7 @@ impl Cluster {
 }
 
 /// A member of the living cluster that has missed writes, so that it gives later writes other revisions.
+#[derive(Clone)]
 pub struct Diverged {
     pub unit: usize,
     /// The cluster as this member shows it.
@@ -66,7 +69,7 @@ pub struct Diverged {
     pub is_reported: Cell<bool>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Etcd {
     pub states: Vec<Origin>,
     pub spells: Vec<Spell>,

@@ -52,6 +52,7 @@ pub enum Defect {
     LaggingMemberKeepsUploading,
     UploadsIgnoreTheLimit,
     TrimmingIgnoresReaders,
+    CopyIgnoresItsAddress,
 }
 
 /// Faults that bring a defect to light, and the lie that it then tells.
@@ -126,6 +127,9 @@ impl Trap {
             }
             Defect::UploadsIgnoreTheLimit => Trap::new(Lie::Overgrown, built_in, &long_read),
             Defect::TrimmingIgnoresReaders => Trap::new(Lie::Deleted, built_in, &long_read),
+            Defect::CopyIgnoresItsAddress => {
+                Trap::new(Lie::ChangedByCopy, ONE_UNIT, &[busy(20), CopyMachines, busy(10)])
+            }
             Defect::WellUnlessCritical => Trap::new(Lie::FalseGreen, ONE_UNIT, &outage),
             Defect::CriticalUnlessWell => Trap::new(Lie::FalseRed, ONE_UNIT, &unrecorded),
             Defect::ServiceStaysStopped => {

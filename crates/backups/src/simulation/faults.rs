@@ -51,6 +51,8 @@ pub enum Fault {
     CopyDisks,
     /// All machines boot from that copy, and so many revisions are written at once.
     RevertDisks(usize),
+    /// Copies of all machines run beside them until the next calm.
+    CopyMachines,
     Restore,
     /// The quorum is recovered on this unit, and the other machines are off.
     Recover(usize),

@@ -23,6 +23,7 @@ use super::faults::Fault;
 use super::scenario::{Deployment, Scenario};
 use super::service::Service;
 use super::stage::Stage;
+use crate::catalog::Source;
 
 /// A restore by time may lack the writes of this long before that time.
 const DOUBT: Duration = Duration::from_secs(10);
@@ -72,6 +73,12 @@ impl Oracle {
             self.verdicts
                 .demand(Lie::Unencrypted, is_encrypted, || format!("at {}, in {}", stage.now, timeline.id));
         }
+    }
+
+    /// Called after the turns of copied machines, with the names that the stores had before.
+    pub fn check_copied_machines(&mut self, stage: &Stage, before: &[Source]) {
+        let is_unchanged = stage.shelves.iter().map(|shelf| &shelf.names).eq(before);
+        self.verdicts.demand(Lie::ChangedByCopy, is_unchanged, || format!("at {}", stage.now));
     }
 
     /// Called before the fault.

@@ -6,6 +6,7 @@ use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_rules::options::Tiers;
 
 use super::cluster::State;
+use super::copied_machines::CopiedMachines;
 use super::defects::Defect;
 use super::faults::{Fault, Slip};
 use super::oracle::{Oracle, Verdicts};
@@ -38,6 +39,7 @@ pub struct Run {
     pub services: Vec<Service>,
     pub oracle: Oracle,
     copy: Option<DiskCopy>,
+    copied_machines: Option<CopiedMachines>,
     /// The options that the operator means, while a slip lasts.
     intended: Option<Deployment>,
     /// In how many of ten ticks clients write.
@@ -63,8 +65,17 @@ pub fn played(scenario: &Scenario, defect: Option<Defect>, mode: Mode) -> Run {
     let stage = Stage::new(scenario, defect);
     let services = (0..stage.machines.len()).map(Service::new).collect();
     let oracle = Oracle::new(scenario);
-    let mut run =
-        Run { stage, services, oracle, copy: None, intended: None, busy: 3, replaced_at: None, mode };
+    let mut run = Run {
+        stage,
+        services,
+        oracle,
+        copy: None,
+        copied_machines: None,
+        intended: None,
+        busy: 3,
+        replaced_at: None,
+        mode,
+    };
     for fault in &scenario.faults {
         run.suffer(*fault);
     }
@@ -90,6 +101,7 @@ impl Run {
             for unit in units {
                 self.turn(unit);
             }
+            self.run_copied_machines();
             self.oracle.check_divergence(&self.stage);
             self.oracle.check_health(&self.stage, &self.services);
             self.oracle.check_built_in_stores(&self.stage, &self.services);
@@ -101,6 +113,13 @@ impl Run {
             }
         }
         self.oracle.check_encryption(&self.stage);
+    }
+
+    fn run_copied_machines(&mut self) {
+        let Some(copied) = &mut self.copied_machines else { return };
+        let before = Vec::from_iter(self.stage.shelves.iter().map(|shelf| shelf.names.clone()));
+        copied.tick(&mut self.stage);
+        self.oracle.check_copied_machines(&self.stage, &before);
     }
 
     fn serve(&mut self, cluster: usize) {
@@ -237,6 +256,7 @@ impl Run {
                 self.copy = Some(DiskCopy { state: stage.etcd.living().present(), disks });
             }
             Fault::RevertDisks(writes) => self.revert(writes),
+            Fault::CopyMachines => self.copied_machines = Some(CopiedMachines::of(stage, services)),
             Fault::Restore => {
                 let id = ClusterId(stage.random.u64(..));
                 stage.etcd.found(id, services.len(), 0, stage.now);
@@ -389,6 +409,7 @@ impl Run {
     }
 
     fn calm(&mut self) {
+        self.copied_machines = None;
         if let Some(intended) = self.intended.take() {
             self.configure(intended);
         }

@@ -126,6 +126,9 @@ impl Scenario {
         if random.bool() {
             faults.extend(draw_slip(&mut random, deployment.units));
         }
+        if random.u8(..4) == 0 {
+            faults.insert(random.usize(..2 * FAULTS), Fault::CopyMachines);
+        }
         Scenario { deployment, faults, timing: seed }
     }
 
@@ -139,6 +142,7 @@ impl Scenario {
             Fault::Store(_) | Fault::LoseAnswers | Fault::LoseObject(_) | Fault::LoseLastSegment(_) => {
                 faults::busy(60)
             }
+            Fault::CopyMachines => faults::idle(0),
             other => other,
         };
         Scenario {

@@ -195,6 +195,7 @@ impl Service {
         if runs {
             let process = self.process.get_or_insert_with(|| turn.start());
             process.coordinator.tick(turn.now());
+            turn.check_addresses(process);
             turn.poll_member(process);
             turn.list(process);
             rounds.extend(turn.keep_within_limit(process));

@@ -24,6 +24,7 @@ pub fn disk(stage: &Stage, shelf: &Shelf, spooled: usize) -> Disk {
         reserve_bytes: 4 * LIMIT_BYTES,
         fulls_bytes: shelf.names.fulls().filter_map(|full| full.bytes).sum(),
         spool_bytes: spooled as u64 * SEGMENT_BYTES,
+        inodes: None,
     }
 }
 
@@ -33,6 +34,6 @@ pub fn logs(shelf: &Shelf, newest: Option<Full>) -> Logs {
     Logs {
         bytes: all.count() as u64 * SEGMENT_BYTES,
         recent_bytes: recent.count() as u64 * SEGMENT_BYTES,
-        copies_bytes: 0,
+        ..Logs::default()
     }
 }

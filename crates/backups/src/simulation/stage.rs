@@ -59,6 +59,7 @@ pub struct Machine {
     pub booted: Timestamp,
 }
 
+#[derive(Clone)]
 pub struct Stage {
     pub random: fastrand::Rng,
     /// The true time.
@@ -73,6 +74,8 @@ pub struct Stage {
     /// The leader's record of the keys that the services encrypt to.
     pub recipients: Recipients,
     pub defect: Option<Defect>,
+    /// These machines are [copies](super::copied_machines).
+    pub is_copy: bool,
 }
 
 impl Stage {
@@ -112,6 +115,7 @@ impl Stage {
             options,
             recipients: Recipients::Configured(vec![RECIPIENT.to_owned()]),
             defect,
+            is_copy: false,
         }
     }
 

@@ -9,7 +9,7 @@ use crate::catalog::retention::Expired;
 use crate::store::CallFailed;
 use crate::time::Timestamp;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct StoreRules {
     /// No object can be overwritten, and none can be deleted before it is this old.
     pub immutable_for: Option<Duration>,

@@ -111,9 +111,9 @@ impl Writer<'_> {
         self.write(name, bytes).await
     }
 
-    /// Writes the empty object that explains a deletion. It may use the reserve of a full disk, because the deleted
-    /// change log would otherwise be reported as lost.
-    pub(crate) async fn put_expiry_mark(&self, name: &str) -> Result<()> {
+    /// Writes an empty object that explains a deletion, or marks a backup as suspect. It may use the reserve of a full
+    /// disk, because the store would otherwise be misread.
+    pub(crate) async fn put_mark(&self, name: &str) -> Result<()> {
         self.check_folder().await?;
         self.write(name, Vec::new()).await
     }

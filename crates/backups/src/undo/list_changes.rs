@@ -4,6 +4,7 @@
 mod entry;
 mod field_diffs;
 mod key_history;
+mod late;
 mod other_changes;
 mod ranking;
 pub(super) mod report;
@@ -20,6 +21,7 @@ use super::detect::log_range;
 use super::keys::selection::Selection;
 use crate::catalog::listing::Depth;
 use crate::catalog::{Source, history};
+use crate::format::names::Point;
 use crate::restore::log_reader::Reader;
 use crate::time::Timestamp;
 use report::Changes;
@@ -93,6 +95,10 @@ pub struct Listing {
     pub next: Option<String>,
     /// The change log has a gap within the period.
     pub has_hole: bool,
+    /// Some of the selected changes were recorded long after they happened.
+    pub has_late_changes: bool,
+    /// The last change that `next` undoes.
+    last_undone: Option<Point>,
 }
 
 impl Listing {

@@ -10,6 +10,7 @@ mod defects;
 mod etcd;
 mod examples;
 mod large;
+mod late_unit;
 mod operator;
 mod oracle;
 mod printed;

@@ -11,6 +11,9 @@ pub mod other_units;
 pub mod refused_store;
 pub mod verdict;
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::quota_bytes;
 use etcd_charm_ports::host::DaemonState;
@@ -28,7 +31,7 @@ use crate::relations::s3::{self, Bucket};
 use crate::relations::{Changes, Endpoint};
 use crate::state::recovery::Recovery;
 use crate::step::{Step, StepKind};
-use crate::world::backups::{Location, PrivateKeys, Settings, WAITING_S};
+use crate::world::backups::{Location, PauseCause, PrivateKeys, Settings, WAITING_S};
 use crate::world::{Host, Reading, Related, SecretError, World, recoveries};
 
 /// Why the service's settings cannot be known now.
@@ -64,14 +67,17 @@ pub(crate) fn sync_service(w: &World) -> Option<Next> {
 }
 
 /// The service's settings with the era of this unit's member, which must follow a recovery whatever else is unknown.
-/// The copy of a key file follows that file too.
+/// The copy of a key file follows that file too, and the addresses follow the machine.
 fn in_present_era(w: &World) -> Option<Settings> {
     let settings = w.host.daemons.backups.as_ref()?.settings.as_ref()?;
     let is_agreed = w.peers.cluster.cluster == Some(settings.cluster);
     if !is_agreed || recoveries::may_predate_recovery(&w.peers, &w.host) {
         return None;
     }
-    Some(with_key_file(w, Settings { era: era(w).max(settings.era), ..settings.clone() }))
+    Some(with_key_file(
+        w,
+        Settings { era: era(w).max(settings.era), addresses: addresses(w), ..settings.clone() },
+    ))
 }
 
 fn with_key_file(w: &World, settings: Settings) -> Settings {
@@ -96,7 +102,7 @@ pub(crate) fn drop_s(w: &World) -> Option<u64> {
 /// checks that it has neither begun nor ended.
 pub(crate) fn is_steady(host: &Host, now_s: u64) -> bool {
     let Some(service) = &host.daemons.backups else { return true };
-    let has_trouble = service.trouble(now_s).is_some() && !service.is_paused(now_s);
+    let has_trouble = service.trouble(now_s).is_some() && service.pause(now_s).is_none();
     service.state.is_set_up && !has_trouble && !built_in::has_work(host)
 }
 
@@ -120,8 +126,12 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     if let Some(trouble) = failed.or_else(unsettled) {
         return Some(Warning::Backups { trouble });
     }
-    if w.host.daemons.backups.as_ref().is_some_and(|service| service.is_paused(w.now_s)) {
-        return Some(Warning::BackupsPaused { application: w.unit.application().to_owned() });
+    if let Some(cause) = w.host.daemons.backups.as_ref().and_then(|service| service.pause(w.now_s)) {
+        let application = w.unit.application().to_owned();
+        return Some(match cause {
+            PauseCause::LowSpace => Warning::BackupsPaused { application },
+            PauseCause::SmallDisk => Warning::BackupsOutgrewDisk { application },
+        });
     }
     let trouble = reported(w).or_else(|| missing_key(w)).or_else(waiting)?;
     Some(Warning::Backups { trouble })
@@ -200,6 +210,7 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         keys,
         key_file: None,
         certificates: certificates_digest(w),
+        addresses: addresses(w),
     };
     let names_file = matches!(options.identity, Some(KeyPlace::File(_)));
     Ok(Wanted::With(if names_file { with_key_file(w, settings) } else { settings }))
@@ -209,6 +220,15 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
 fn source(w: &World) -> Option<String> {
     let model: String = w.model.chars().take(8).collect();
     Some(format!("{}-{model}-{}", w.unit.application(), w.peers.relation.as_ref()?.number()))
+}
+
+/// The addresses that the service expects its machine to have. They stay while Juju does not report the member's.
+fn addresses(w: &World) -> BTreeSet<IpAddr> {
+    let is_unreported = w.addresses.peer.is_none() || w.addresses.client.is_none();
+    match w.host.daemons.backups.as_ref().and_then(|service| service.settings.as_ref()) {
+        Some(settings) if is_unreported => settings.addresses.clone(),
+        _ => w.addresses.on_interface.clone(),
+    }
 }
 
 fn certificates_digest(w: &World) -> String {

@@ -32,6 +32,7 @@ pub enum BackupProblem {
     UnusableIdentity,
     ScheduleEnded,
     UncertainClock,
+    OtherAddress,
     /// Any other failure, or one that another version of the service has reported.
     #[default]
     #[serde(other)]
@@ -71,6 +72,7 @@ impl BackupProblem {
             }
             Self::ScheduleEnded => Short::new("backup_schedule names no future time").then("correct it"),
             Self::UncertainClock => Short::new("the clock is uncertain").then("check the units' clocks"),
+            Self::OtherAddress => Short::new("uploads wait, because the machine has another address"),
             Self::Other => Short::new("a task of the backup service is failing"),
         }
     }

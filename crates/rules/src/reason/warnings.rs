@@ -258,6 +258,16 @@ reasons! {
         help: "New writes are not backed up on this unit. Its earlier backups stay for at least a day, and the store resumes by itself \
             once a full backup [fits](backups.md#the-built-in-store). The `health` action shows how much space is \
             missing.";
+    BackupsOutgrewDisk { application: String = "etcd" }
+        Active: "backups: paused, because a full backup is too large for the built-in store, which may take a tenth of \
+            the root disk: relate a backup store, or enlarge the disk; to do without backups: juju config {application} \
+            backup_directory=none",
+        short: "backups are paused",
+        next: "relate a backup store, or enlarge the disk",
+        flags: ThreatensCluster | EndsByHook,
+        help: "New writes are not backed up on this unit, and deleting other files cannot change that. The store resumes by \
+            itself once a full backup takes at most [a twentieth of the disk](backups.md#the-built-in-store). The `health` \
+            action shows both sizes.";
     WindowSpent { option: String = "defrag_window" }
         Active: "{option} names no future time: correct or reset it",
         flags: EndsByHook,

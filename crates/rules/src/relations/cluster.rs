@@ -15,6 +15,7 @@ use crate::relations::recipients::Recipients;
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::relations::refusal::{Refusal, Subject};
 use crate::relations::rollout::{AttachedRollout, Rollout};
+use crate::world::backups::StorePoint;
 use crate::world::comparison::Record;
 
 /// What one unit publishes in its own databag. Everything is missing until the unit is a member.
@@ -93,6 +94,10 @@ pub struct UnitRecord {
     pub refused_release: Option<Refusal>,
     /// `backups-began`: since when it has had backups in a directory.
     pub backups_began: Option<BackupsBegan>,
+    /// `created-backup`: the last backup that the action `create-backup` has put into its own store, as JSON.
+    pub created_backup: Option<StorePoint>,
+    /// `store-end`: the last revision in its own store, as JSON, while its data is damaged or lost.
+    pub store_end: Option<StorePoint>,
     /// `built-in-store`: a configured store has replaced its built-in store.
     pub is_built_in_replaced: bool,
 }
@@ -139,6 +144,8 @@ pub const SLOW_RESTART: &str = "slow-restart";
 const PAUSED: &str = "paused";
 /// The key by which the leader records that a cluster has a built-in store and a compaction by default.
 const PROTECTED: &str = "protected-by-default";
+/// The key for the backup that the action `create-backup` has taken.
+const CREATED_BACKUP: &str = "created-backup";
 /// The key for the clusters that restores have replaced.
 const REPLACED: &str = "replaced-clusters";
 /// The key for a revision above all that clients have seen.
@@ -156,6 +163,11 @@ impl UnitRecord {
         (PAUSED.to_owned(), is_paused.then(|| "yes".to_owned()))
     }
 
+    /// The key for the backup that the action `create-backup` has taken, with its value.
+    pub(crate) fn write_created_backup(backup: Option<StorePoint>) -> (String, Option<String>) {
+        (CREATED_BACKUP.to_owned(), backup.and_then(|backup| serde_json::to_string(&backup).ok()))
+    }
+
     /// From a databag. An unreadable value counts as missing: another revision of the charm may have written
     /// it, and every reader must cope without it anyway while a unit is new.
     pub fn read(bag: &Databag) -> UnitRecord {
@@ -168,6 +180,8 @@ impl UnitRecord {
             refused_config: Refusal::read(bag, Subject::Configuration),
             refused_release: Refusal::read(bag, Subject::Release),
             backups_began: text("backups-began").and_then(|began| BackupsBegan::parse(&began)),
+            created_backup: text(CREATED_BACKUP).and_then(|backup| serde_json::from_str(&backup).ok()),
+            store_end: text("store-end").and_then(|end| serde_json::from_str(&end).ok()),
             is_built_in_replaced: text("built-in-store").is_some(),
             peer_url: text("peer-url"),
             next_peer_url: text("next-peer-url"),
@@ -233,6 +247,8 @@ impl UnitRecord {
             (Subject::Configuration.key(), self.refused_config.as_ref().and_then(Refusal::write)),
             (Subject::Release.key(), self.refused_release.as_ref().and_then(Refusal::write)),
             ("backups-began".to_owned(), self.backups_began.as_ref().map(ToString::to_string)),
+            UnitRecord::write_created_backup(self.created_backup),
+            ("store-end".to_owned(), self.store_end.and_then(|end| serde_json::to_string(&end).ok())),
             ("built-in-store".to_owned(), self.is_built_in_replaced.then(|| "replaced".to_owned())),
             ("peer-url".to_owned(), self.peer_url.clone()),
             ("next-peer-url".to_owned(), self.next_peer_url.clone()),
@@ -390,6 +406,8 @@ mod tests {
             refused_config: Some(Refusal::new("debug", "it ended")),
             refused_release: Some(Refusal::new("3.5.33", "it \"ended\"")),
             backups_began: Some(BackupsBegan { at_s: 1_800_000_000, directory: "/srv/my backups".into() }),
+            created_backup: Some(StorePoint { revision: 5, at_ms: 6, cluster: ClusterId(7), era: 0 }),
+            store_end: Some(StorePoint { revision: 8, at_ms: 9, cluster: ClusterId(7), era: 1 }),
             is_built_in_replaced: true,
             prepared_for: "3.6".parse().ok(),
             mark: "1 etcd/0".parse().ok(),
@@ -414,7 +432,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 36);
+        assert_eq!(written.len(), 38);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

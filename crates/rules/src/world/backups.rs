@@ -1,5 +1,7 @@
 //! The backup service on this machine: what hooks tell it, and what it reports.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use etcd_charm_ports::etcd::ClusterId;
@@ -70,9 +72,9 @@ impl BackupService {
         has_backup && self.settings.is_some() && !self.uses_built_in()
     }
 
-    /// Whether the service reports that the built-in store is paused for lack of space.
-    pub fn is_paused(&self, now_s: u64) -> bool {
-        self.report.as_ref().is_some_and(|report| report.is_paused(now_s))
+    /// Why the built-in store is paused, if the service reports that it is.
+    pub fn pause(&self, now_s: u64) -> Option<PauseCause> {
+        self.report.as_ref().filter(|report| report.is_paused(now_s)).map(|report| report.pause_cause)
     }
 
     /// The refusal of a store that has never worked with the present settings.
@@ -137,6 +139,9 @@ pub struct Settings {
     /// started, so a new digest restarts the service.
     #[serde(default)]
     pub certificates: String,
+    /// The member's addresses, by which the service tells its machine from a copy. If there are none, it does not check.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub addresses: BTreeSet<IpAddr>,
 }
 
 impl Settings {
@@ -266,8 +271,67 @@ pub struct BackupReport {
     pub store_check: StoreCheck,
     /// When the store's oldest full backup was taken (Unix time, in seconds).
     pub oldest_backup_s: Option<u64>,
+    /// The last revision in the store.
+    pub store_end: Option<StorePoint>,
+    /// A limit has cut the built-in store's history short.
+    pub short_history: Option<ShortHistory>,
+    /// Why the built-in store is paused, if `problem` says that it is.
+    #[serde(default)]
+    pub pause_cause: PauseCause,
     /// A drill is due, and waits until this many bytes of memory are available.
     pub drill_needs_memory_bytes: Option<u64>,
+}
+
+/// A history that is shorter than a day, and than `backup_log_window`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct ShortHistory {
+    /// How far it reaches back, in seconds.
+    pub length_s: u64,
+    /// What has cut it.
+    pub limit: StoreLimit,
+}
+
+/// A limit at which the built-in store deletes its oldest history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StoreLimit {
+    /// Its share of the disk.
+    Bytes(u64),
+    /// The disk is short of inodes.
+    Inodes,
+}
+
+/// Why the built-in store is paused.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PauseCause {
+    /// Too little of the disk is free.
+    #[default]
+    LowSpace,
+    /// A full backup would be too large even if the disk were empty.
+    SmallDisk,
+}
+
+/// A revision in a backup store. With its time it is also the ID of a full backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct StorePoint {
+    /// The key-value revision.
+    pub revision: i64,
+    /// The revision had happened by this time (Unix time, in milliseconds).
+    pub at_ms: u64,
+    /// The cluster that had the revision.
+    pub cluster: ClusterId,
+    /// The era of that cluster, as in [`Settings`].
+    pub era: u32,
+}
+
+impl StorePoint {
+    /// Whether this revision follows `other`. A restore or a recovery begins a history with other revisions.
+    pub fn follows(&self, other: &StorePoint) -> bool {
+        (self.cluster, self.era) == (other.cluster, other.era) && self.revision > other.revision
+    }
 }
 
 /// Trouble that does not end by waiting for the service or its member to start.

@@ -1,7 +1,7 @@
 //! The room that should stay free on a member's disks. etcd exits when it cannot create its next log file, so the
 //! status, the action `health` and the alerts warn as soon as a disk has less than its reserve.
 
-use etcd_charm_ports::host::disk::{Free, NEEDED_INODES};
+use etcd_charm_ports::host::disk::{Free, Inodes, NEEDED_INODES};
 
 use super::limits::{DISK_RESERVE_BYTES_MAX, DISK_RESERVE_INODES_MAX, DISK_RESERVE_PERCENT};
 use super::{Reading, Room, room};
@@ -27,8 +27,7 @@ impl MemberDisk {
 
     /// `None` if the file system has no fixed number of inodes.
     pub fn reserve_inodes(&self) -> Option<u64> {
-        let share = self.free.inodes?.total / 100 * DISK_RESERVE_PERCENT;
-        Some(share.clamp(2 * NEEDED_INODES, DISK_RESERVE_INODES_MAX))
+        self.free.inodes.map(reserved_inodes)
     }
 
     /// `None` if the file system has no fixed number of inodes.
@@ -44,6 +43,12 @@ impl MemberDisk {
         let inodes = self.free_inodes()?;
         (inodes < self.reserve_inodes()?).then(|| format!("{inodes} inodes"))
     }
+}
+
+/// How many of a file system's inodes should stay free.
+pub fn reserved_inodes(inodes: Inodes) -> u64 {
+    let share = inodes.total / 100 * DISK_RESERVE_PERCENT;
+    share.clamp(2 * NEEDED_INODES, DISK_RESERVE_INODES_MAX)
 }
 
 impl Room {

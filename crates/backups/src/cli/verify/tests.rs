@@ -42,7 +42,7 @@ fn new_timeline(id: TimelineId, start: Point, parent: Option<TimelineId>, link: 
 
 fn add_backup(timeline: &mut Timeline, id: Point) {
     let bytes = Some(CONTENT.len() as u64);
-    timeline.fulls.push(Full { timeline: timeline.id, id, is_encrypted: true, bytes, is_damaged: false });
+    timeline.fulls.push(Full::new(timeline.id, id, true, bytes));
 }
 
 fn record(events: &[Event]) -> Source {

@@ -1,12 +1,14 @@
 //! The built-in store's turns, its pause, and its gaps. The simulation covers its limit.
 
+use etcd_charm_ports::host::disk::Inodes;
 use etcd_charm_rules::reason::BackupProblem;
+use etcd_charm_rules::world::backups::StoreLimit;
 
 use super::*;
 use crate::built_in::limit::{BackupSize, Disk, Logs};
 use crate::catalog::tests::continuing;
 use crate::coordinator::Memory;
-use crate::format::names::Link;
+use crate::format::names::{Full, Link, Point};
 
 const GIB: u64 = 1 << 30;
 
@@ -137,4 +139,42 @@ fn a_time_without_recording_is_no_loss_but_a_missing_segment_is() {
     assert_eq!(trouble(built_in(0), &[(101, 200)]), None);
     assert!(trouble(scene(0), &[(101, 200)]).unwrap().contains("lacks revisions 201 to 300"));
     assert!(trouble(built_in(0), &[(101, 150), (161, 200)]).unwrap().contains("lacks revisions 151 to 300"));
+}
+
+/// Measures a disk with plenty of bytes and a reserve of 500 inodes.
+fn count_files(coordinator: &mut Coordinator, files: u64, free: u64) {
+    let inodes = Some(Inodes { free, total: 10_000 });
+    let disk = Disk { total_bytes: 100 * GIB, free_bytes: 50 * GIB, inodes, ..Disk::default() };
+    coordinator.end_survey(coordinator.begin_survey(), Logs { files, ..Logs::default() }, disk);
+}
+
+#[test]
+fn a_shortage_of_inodes_costs_only_as_many_files_as_the_store_has_added_since() {
+    let scene = built_in(0);
+    let mut coordinator = scene.started(1000);
+    let mut is_trimmed = |files, free| {
+        count_files(&mut coordinator, files, free);
+        coordinator.is_trimming_due()
+    };
+    assert!(!is_trimmed(40, 500));
+    assert!(!is_trimmed(50, 499), "the shortage has only begun");
+    assert!(!is_trimmed(50, 150), "another program has taken these inodes");
+    assert!(is_trimmed(51, 149));
+    assert!(!is_trimmed(51, 99), "nothing is recorded, so nothing is deleted");
+    assert!(!is_trimmed(60, 500));
+    assert!(!is_trimmed(70, 499), "this is another shortage");
+}
+
+#[test]
+fn a_history_that_a_limit_has_cut_is_reported() {
+    let mut scene = built_in(0);
+    let timeline = &mut scene.source.timelines[0];
+    let newest = *timeline.fulls.last().unwrap();
+    timeline.fulls.push(Full { id: Point { revision: newest.id.revision + 1, ..newest.id }, ..newest });
+    let mut coordinator = scene.started(1000);
+    count_files(&mut coordinator, 50, 400);
+    assert_eq!(coordinator.report(&[], None).short_history, None, "the store is only young");
+    count_files(&mut coordinator, 51, 399);
+    assert!(coordinator.trimming(&scene.source).is_some());
+    assert_eq!(coordinator.report(&[], None).short_history.unwrap().limit, StoreLimit::Inodes);
 }

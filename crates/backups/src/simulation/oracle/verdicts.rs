@@ -21,6 +21,8 @@ pub enum Lie {
     DivergedBackup,
     /// All members and services have run for a minute, and the diverged member is not reported.
     HiddenDivergence,
+    /// A copy of a machine has written to a store, or deleted in it.
+    ChangedByCopy,
     /// Retention has deleted something that was promised.
     Deleted,
     /// Retention has deleted the last backup of a period that a tier covers.

@@ -80,6 +80,7 @@ impl<'a> Turn<'a> {
             tiers: self.stage.options.tiers,
             log_window_s: self.stage.options.window.as_secs(),
             recipients: self.stage.recipients.keys().to_vec(),
+            addresses: [[10, 0, 0, 1].into()].into(),
             ..usual
         }
     }
@@ -116,6 +117,11 @@ impl<'a> Turn<'a> {
             restarts: self.stage.machines[self.unit].restarts,
             turns: 0,
         }
+    }
+
+    pub fn check_addresses(&self, process: &mut Process) {
+        let has_address = !self.stage.is_copy || self.stage.has(Defect::CopyIgnoresItsAddress);
+        let _ = process.coordinator.check_addresses(|_| has_address);
     }
 
     pub fn poll_member(&mut self, process: &mut Process) {
@@ -206,10 +212,11 @@ impl<'a> Turn<'a> {
         let answer = self.member().map(|member| shelf::answer(member, coordinator.tip_to_prove(&source)));
         let found = Found { source: &source, manifest: Some(manifest()), answer };
         coordinator.end_listing(start, found, &self.spool(), self.random.u32(..));
-        if self.reaches_store() && coordinator.misses_backups() {
+        let may_mark = self.reaches_store() && coordinator.is_on_own_machine();
+        if may_mark && coordinator.misses_backups() {
             self.shelf.names.is_lost = true;
             coordinator.list_again();
-        } else if self.reaches_store() && !self.shelf.names.members.contains(&own) {
+        } else if may_mark && !self.shelf.names.members.contains(&own) {
             self.shelf.names.members.push(own);
         }
         process.known = source;
@@ -454,13 +461,7 @@ impl<'a> Turn<'a> {
             return Placed::StoreFull;
         }
         let is_encrypted = !settings.recipients.is_empty();
-        let full = Full {
-            timeline,
-            id: snapshot.id,
-            is_encrypted,
-            bytes: Some(size.packed_bytes),
-            is_damaged: false,
-        };
+        let full = Full::new(timeline, snapshot.id, is_encrypted, Some(size.packed_bytes));
         let Snapshot { state, taken_at, .. } = snapshot;
         self.shelf.put_full(Backup { full, state, taken_at, stored_at: self.stage.now });
         if !self.is_written(false) {

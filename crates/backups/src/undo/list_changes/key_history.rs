@@ -159,6 +159,7 @@ impl KeyHistory {
                 if !write.kind.is_routine() {
                     let is_offered = write.kind != Kind::PutBack;
                     listing.revision_before = is_offered.then_some(write.before);
+                    listing.last_undone = is_offered.then_some(write.point);
                     listing.next = is_offered.then_some(command);
                 }
             }

@@ -11,9 +11,11 @@ use etcd_charm_ports::times;
 use super::entry::{DIRECTORIES_SHOWN, Entry};
 use super::field_diffs::FieldDiffs;
 use super::key_history::KeyHistory;
+use super::late::{self, LateChanges};
 use super::ranking::Ranking;
 use super::{Listing, Query, other_changes};
 use crate::format::names::Point;
+use crate::restore::by_time::Stretch;
 use crate::undo::command::{Target, Through, Wording};
 use crate::undo::detect::bursts::{self, Burst};
 use crate::undo::detect::cascade::ChangeKind;
@@ -47,6 +49,7 @@ pub(crate) struct Changes {
     /// Why the values at the start of the period are unknown, if they are.
     no_baseline: Option<anyhow::Error>,
     finder: Finder,
+    late: LateChanges,
     /// The writes to the selected key, if it is a single one.
     history: KeyHistory,
     /// The last runs of writes to the selected keys, unless all are selected.
@@ -76,6 +79,7 @@ impl Changes {
             query: query.clone(),
             no_baseline,
             finder: Finder::new(query.selection.clone(), query.selection.clone(), baseline),
+            late: LateChanges::default(),
             last_put_back: 0,
             history: KeyHistory::default(),
             writes: VecDeque::new(),
@@ -86,11 +90,15 @@ impl Changes {
     /// Takes in the next revision.
     pub fn add(&mut self, revision: &Revision) {
         let point = Point::of(revision);
-        if !self.query.period.contains(&point.at) {
+        let stretch = Stretch::of(revision);
+        if !late::is_in_period(stretch, &self.query.period) {
             if let Some(baseline) = &mut self.finder.baseline {
                 baseline.advance(revision);
             }
             return;
+        }
+        if revision.changes.iter().any(|change| self.query.selection.has(&change.key)) {
+            self.late.add(stretch);
         }
         for change in &revision.changes {
             if let Selection::Key(key) = &self.query.selection {
@@ -162,14 +170,28 @@ impl Changes {
             if matches!(selection, Selection::Key(_)) { Vec::new() } else { self.overflows(wording) };
         warnings.extend(self.unknown_values(wording));
         warnings.extend(failure.map(|why| format!("WARNING: cannot show the changed fields: {why}.")));
-        let room = LISTING_MAX.saturating_sub(text_bytes(&warnings) + text_bytes(&found.gaps));
+        let late = self.late.warnings();
+        let room =
+            LISTING_MAX.saturating_sub(text_bytes(&warnings) + text_bytes(&late) + text_bytes(&found.gaps));
         cut(&mut listing.lines, room, wording);
         listing.lines.extend(warnings);
+        listing.lines.splice(..0, late);
+        self.withdraw_late_offer(&mut listing);
         // A hole may hide the largest deletion of all, so it is named first.
         let place = if found.before_hole.is_some() { 0 } else { listing.lines.len() };
         listing.lines.splice(place..place, found.gaps.iter().cloned());
         listing.revision_before = listing.revision_before.or(found.before_hole);
         listing
+    }
+
+    /// A command for late changes stays in the list, but is never the next one: it may also undo deliberate changes.
+    fn withdraw_late_offer(&self, listing: &mut Listing) {
+        listing.has_late_changes = !self.late.is_empty();
+        let offered = listing.revision_before.zip(listing.last_undone);
+        if offered.is_some_and(|(before, last)| self.late.affect(before + 1, last)) {
+            listing.revision_before = None;
+            listing.next = None;
+        }
     }
 
     /// The period, and how to widen it.
@@ -303,6 +325,7 @@ impl Changes {
                 .push(format!("The first burst may have begun earlier: look further back with {since}."));
         }
         listing.revision_before = Some(entry.target.revision);
+        listing.last_undone = Some(entry.burst.last());
         listing.next = entry.command(wording);
     }
 

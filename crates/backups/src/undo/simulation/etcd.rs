@@ -49,7 +49,8 @@ impl Etcd {
     /// A transaction that changes nothing gets no revision.
     pub fn commit(&mut self, changes: Vec<Change>) {
         if !changes.is_empty() {
-            let revision = Revision { number: self.revision() + 1, at_ms: self.now_ms, after_ms: 0, changes };
+            let revision =
+                Revision { number: self.revision() + 1, at_ms: self.now_ms, after_ms: self.now_ms, changes };
             apply(&mut self.keys, &revision);
             self.revisions.push(revision);
         }

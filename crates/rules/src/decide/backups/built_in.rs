@@ -4,7 +4,7 @@
 //! which it was replaced or turned off.
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::paths::backups::BUILT_IN;

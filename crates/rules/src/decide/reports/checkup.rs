@@ -37,6 +37,9 @@ pub struct Measured {
     pub missing_keys: Reading<Vec<MissingKey>>,
     /// Whether Kubernetes uses and compacts the database.
     pub kubernetes: Reading<Kubernetes>,
+    /// By when the first revision after etcd's last compaction had happened, if the change log has one (Unix time, in
+    /// seconds).
+    pub uncompacted_since_s: Option<u64>,
     /// Whether all voters have the same data.
     pub data: Verdict,
     /// The problem that the last hook has reported in the status, if any.

@@ -396,6 +396,8 @@ pub fn peer_of(unit: &etcd_charm_ports::juju::UnitName) -> Peer {
             refused_config: None,
             refused_release: None,
             backups_began: None,
+            created_backup: None,
+            store_end: None,
             is_built_in_replaced: false,
         },
         ingress: Some(address),

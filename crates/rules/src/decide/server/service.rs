@@ -220,11 +220,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
             .or(options.snapshot_count)
             .unwrap_or_else(|| version.default_snapshot_count()),
         quota_backend_bytes: quota::wanted(w, options.quota_backend_bytes),
-        auto_compaction: options
-            .auto_compaction
-            .clone()
-            .or(by_hand.compaction.clone())
-            .or(w.default_compaction()),
+        auto_compaction: w.compaction(options),
         // Left out of the file if etcd accepts only TLS 1.3, which has its own suites.
         cipher_suites: ciphers::wanted(w, &options.tls_cipher_suites),
         tls_min_version: options.tls_min_version.clone(),

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::decide::backups::other_units::{self, Holder};
+use crate::decide::backups::other_units;
 use crate::decide::backups::tests::related;
 use crate::decide::reports::warnings;
 use crate::decide::rig::worlds::{converge_files, settled, three, written};
@@ -29,7 +29,7 @@ fn settle(w: &mut World) -> Vec<Step> {
     panic!("the steps do not end: {steps:?}");
 }
 
-fn new_cluster() -> World {
+pub fn new_cluster() -> World {
     let mut w = settled(0, &three());
     w.peers.cluster.is_protected_by_default = true;
     settle(&mut w);
@@ -212,22 +212,30 @@ fn a_new_cluster_keeps_a_day_of_history_unless_an_option_says_otherwise() {
 }
 
 #[test]
-fn a_unit_publishes_its_beginning_once_and_names_the_units_with_stores_of_their_own() {
+fn the_service_learns_the_members_addresses_even_with_invalid_options() {
+    let mut w = new_cluster();
+    let recorded = |w: &mut World| {
+        backups::sync_service(w).map(|next| match next {
+            Next::Do(Step::StartBackupService(settings)) => Vec::from_iter(settings.addresses),
+            other => panic!("{other:?}"),
+        })
+    };
+    let moved = "10.9.0.1".parse().unwrap();
+    w.juju.addresses.on_interface = [moved].into();
+    assert_eq!(recorded(&mut w), Some(vec![moved]));
+    w.juju.options = Options::parse(json!({"backup_keep": "many"}).as_object().unwrap());
+    assert!(w.options.is_err());
+    assert_eq!(recorded(&mut w), Some(vec![moved]));
+    w.juju.addresses.peer = None;
+    assert_eq!(recorded(&mut w), None, "unreported addresses are not absent");
+}
+
+#[test]
+fn a_unit_publishes_its_beginning_once() {
     let mut w = new_cluster();
     let began = |at_s| Some(BackupsBegan { at_s, directory: BUILT_IN.into() });
     assert_eq!(other_units::own_beginning(&w), began(w.now_s));
     w.peers.own.insert("backups-began".into(), format!("500 {BUILT_IN}"));
     report(&mut w, BackupReport { oldest_backup_s: Some(900), ..BackupReport::default() });
     assert_eq!(other_units::own_beginning(&w), began(500));
-
-    for (peer, at_s) in w.peers.units.values_mut().zip([600, 400]) {
-        peer.record.backups_began = began(at_s);
-    }
-    let holder = |unit: &str, is_earlier| Holder { unit: unit.parse().unwrap(), is_earlier };
-    assert_eq!(other_units::holders(&w, &[]), [holder("etcd/2", true), holder("etcd/1", false)]);
-    assert_eq!(
-        other_units::holders(&w, &[three()[2].id]),
-        [holder("etcd/1", false)],
-        "etcd/2 shares the store"
-    );
 }

@@ -2,11 +2,11 @@
 
 use etcd_charm_ports::host::disk::human;
 use etcd_charm_ports::plural::counted;
-use etcd_charm_ports::times::DAY_S;
+use etcd_charm_ports::times::{DAY_S, lasting};
 
 use super::{Finding, Measured, MissingKey, Stored};
 use crate::decide::backups;
-use crate::world::backups::Settings;
+use crate::world::backups::{Settings, ShortHistory, StoreLimit};
 use crate::world::{Reading, World};
 
 /// The operator's file with the private key, in the commands.
@@ -90,7 +90,28 @@ pub(super) fn taken(w: &World) -> Option<Finding> {
     // The diagnosis reports any trouble.
     let is_unconfirmed = service.trouble(w.now_s).is_none() && !service.is_well(w.now_s);
     let problem = "the backup service has not yet confirmed that recent writes are backed up";
-    is_unconfirmed.then(|| Finding::new(problem).run(w, "health"))
+    if is_unconfirmed {
+        return Some(Finding::new(problem).run(w, "health"));
+    }
+    let report = service.report.as_ref().filter(|report| report.is_fresh(w.now_s))?;
+    report.short_history.map(|history| short_history(w, history))
+}
+
+fn short_history(w: &World, history: ShortHistory) -> Finding {
+    let (limit, remedy) = match history.limit {
+        StoreLimit::Bytes(bytes) => {
+            (format!("its limit of {}", human(bytes)), "give it a larger or emptier disk")
+        }
+        StoreLimit::Inodes => {
+            ("the limit of the disk's inodes".to_owned(), "delete other files on that disk")
+        }
+    };
+    let problem = format!(
+        "the built-in store has reached {limit}, so it keeps only the last {} instead of backup_log_window; {remedy}, \
+         or deploy s3-integrator with a bucket and relate it",
+        lasting(history.length_s)
+    );
+    Finding::new(problem).command(relate_bucket(w))
 }
 
 pub(super) fn v2_keys(w: &World) -> Option<Finding> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use etcd_charm_ports::etcd::quota_bytes;
+use etcd_charm_ports::times::lasting;
 
 use super::{Finding, Kubernetes, Measured, cluster};
 use crate::decide::reports::warnings;
@@ -11,6 +12,8 @@ use crate::reason::Warning;
 use crate::world::limits::FILLING_PERCENT;
 use crate::world::{Reading, World, room};
 
+/// After this many retention periods, etcd should have compacted a revision.
+const OVERDUE_PERIODS: u64 = 3;
 /// The longest time that a sync should take: etcd's own advice for the 99th percentile.
 const SYNC_MAX: Duration = Duration::from_millis(10);
 /// The quotas that are offered to a cluster whose disk is too small for its own, largest first.
@@ -124,6 +127,9 @@ fn near_quota(w: &World, percent: u64) -> Finding {
 
 /// etcd keeps every value that a key has ever had until somebody compacts.
 pub(super) fn compaction(w: &World, measured: &Measured) -> Option<Finding> {
+    if let Some(finding) = overdue_compaction(w, measured) {
+        return Some(finding);
+    }
     if w.has_chosen_compaction() {
         return Finding::until_restarted(w);
     }
@@ -144,4 +150,21 @@ pub(super) fn compaction(w: &World, measured: &Measured) -> Option<Finding> {
         ),
         Reading::Unknown(_) => Some(Finding::unanswered(w)),
     }
+}
+
+/// etcd counts the period from its own start, so a leader that restarts more often never compacts.
+fn overdue_compaction(w: &World, measured: &Measured) -> Option<Finding> {
+    let period_s = w.compaction_period()?.as_secs();
+    let age_s = w.now_s.saturating_sub(measured.uncompacted_since_s?);
+    if age_s <= OVERDUE_PERIODS * period_s {
+        return None;
+    }
+    let problem = format!(
+        "etcd has not compacted revisions from {} ago, although its retention is {}; it compacts only after running for \
+         that long without a restart or a change of leader, so choose a shorter auto_compaction_retention, or run the \
+         compact action regularly",
+        lasting(age_s),
+        lasting(period_s)
+    );
+    Some(Finding::new(problem))
 }

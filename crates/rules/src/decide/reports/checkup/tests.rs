@@ -40,6 +40,7 @@ impl Scene {
             stored: Reading::Known(Stored { encrypted: 3, plain: 0 }),
             missing_keys: Reading::Known(Vec::new()),
             kubernetes: Reading::Known(Kubernetes::Compacting),
+            uncompacted_since_s: None,
             data: Verdict::Same,
             last_status: None,
             failed_work: Vec::new(),
@@ -315,6 +316,10 @@ fn without_kubernetes_etcd_has_to_compact_by_itself() {
     assert!(scene.told("compaction").ends_with("auto_compaction_retention=1h"));
     converge_files(&mut scene.w);
     assert_eq!(scene.told("compaction"), "ok");
+    scene.measured.uncompacted_since_s = Some(scene.w.now_s - 3 * 3600);
+    assert_eq!(scene.told("compaction"), "ok");
+    scene.measured.uncompacted_since_s = Some(scene.w.now_s - 3 * 3600 - 1);
+    assert!(scene.told("compaction").starts_with("etcd has not compacted"));
 }
 
 #[test]

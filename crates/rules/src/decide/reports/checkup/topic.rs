@@ -62,7 +62,9 @@ impl Topic {
             Backups { trouble: BackupTrouble::NoKey { .. } | BackupTrouble::NoKeyFile { .. } } => {
                 Topic::BackupsKeys
             }
-            Backups { .. } | BackupsPaused { .. } | WritesLost { .. } => Topic::BackupsTaken,
+            Backups { .. } | BackupsPaused { .. } | BackupsOutgrewDisk { .. } | WritesLost { .. } => {
+                Topic::BackupsTaken
+            }
             RequestRejected { .. } | Monitor { .. } => Topic::Monitoring,
             PlainHttp | Access { .. } | NotAdmitted { .. } | PrefixesLeak { .. } => Topic::ClientPort,
             ClientSwitchComing { .. } | ServerCaDropComing { .. } => Topic::ClientPort,

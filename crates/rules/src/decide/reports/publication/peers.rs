@@ -97,18 +97,19 @@ fn owes_its_member(w: &World) -> bool {
         && leaving::is_needed(w)
 }
 
-/// Whether this unit's data is damaged or lost, and its databag does not say so yet.
+/// Whether this unit's data is damaged or lost, and its databag does not say so yet, or not where its store ends.
 pub(super) fn has_new_damage(w: &World) -> bool {
     let (wanted, published) = (own_record(w), w.own_record());
     (wanted.damage.is_some() && published.damage.is_none())
         || (wanted.is_data_lost && !published.is_data_lost)
+        || (wanted.store_end.is_some() && wanted.store_end != published.store_end)
 }
 
 /// A unit publishes its member once it votes; a member that is briefly down is still a member.
 fn own_record(w: &World) -> UnitRecord {
     let Some(status) = w.own_voter() else {
         let record = last_record(w);
-        return UnitRecord {
+        let record = UnitRecord {
             mark: recoveries::recovered(&w.host).or(record.mark.clone()),
             log: log_end(w, &record),
             inquiry: inquiry(w, &record),
@@ -128,6 +129,7 @@ fn own_record(w: &World) -> UnitRecord {
             is_built_in_replaced: w.host.daemons.built_in.record.is_replaced,
             ..record
         };
+        return UnitRecord { store_end: backups::other_units::own_end(w, &record), ..record };
     };
     let peer_url = ports::peer_url(w);
     let mut tried_peer_urls = new_peer_port::tried(w);
@@ -168,6 +170,8 @@ fn own_record(w: &World) -> UnitRecord {
         inherited: w.inherited_relations(),
         inherited_names: w.peers.inherited_names(&w.host),
         backups_began: backups::other_units::own_beginning(w),
+        created_backup: w.own_record().created_backup,
+        store_end: None,
         is_built_in_replaced: w.host.daemons.built_in.record.is_replaced,
     }
 }

@@ -13,7 +13,8 @@ use crate::world::{
 };
 
 /// The same in every world: they are only compared with what was recorded, or passed on.
-const CONSTANT: [&str; 3] = ["JujuFacts.model", "JujuFacts.model_name", "JujuFacts.zone"];
+const CONSTANT: [&str; 4] =
+    ["Addresses.on_interface", "JujuFacts.model", "JujuFacts.model_name", "JujuFacts.zone"];
 
 const SCENES_MAX: usize = 5000;
 
@@ -32,7 +33,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             event, unit, version, leadership, options, proxies, addresses, peers, related, unread, model,
             model_name, secrets, zone,
         }),
-        texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, unlisted_peer, hostname }),
+        texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, unlisted_peer, on_interface, hostname }),
         texts!(&w.peers => Peers {
             relation, own, application, settings, cluster, server_ca_record, units, departing, expected, leaving,
             exposed, access,
