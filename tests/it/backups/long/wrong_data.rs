@@ -98,7 +98,7 @@ fn no_restore_starts_from_the_unchecked_backup_of_a_diverged_member() {
     wait_until("the scheduled backup", || backups() != before);
     let revision = store(model, "order paid");
     model.run_action(UNIT, &["checkup"]);
-    let listed = model.await_backups(UNIT, "SUSPECT");
+    let listed = model.await_listing(UNIT, "SUSPECT", |_| true);
     let suspect = listed.lines().find(|line| line.contains("SUSPECT")).unwrap().split_whitespace().nth(1);
     wait_until("the member to be replaced", || model.check_all().get(UNIT, "account") == "sum-1111");
     model.settle(3);
