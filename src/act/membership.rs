@@ -1,7 +1,6 @@
 //! Changes to the cluster through etcd's API.
 
 use std::path::Path;
-
 use std::time::Duration;
 
 use anyhow::Context as _;

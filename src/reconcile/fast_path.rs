@@ -16,8 +16,7 @@ use etcd_charm_rules::decide::reports::monitoring;
 use etcd_charm_rules::decide::{self, steady};
 use etcd_charm_rules::reason::{Flag, Reason, Warning};
 use etcd_charm_rules::world::World;
-use etcd_charm_rules::world::backups::PauseCause;
-use etcd_charm_rules::world::backups::Settings;
+use etcd_charm_rules::world::backups::{PauseCause, Settings};
 use serde::{Deserialize, Serialize};
 
 use super::remembered;

@@ -21,6 +21,7 @@ use etcd_charm_backups::time::Timestamp;
 use etcd_charm_backups::undo::keys::counts::Tally;
 use etcd_charm_backups::undo::keys::selection::Selection;
 use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::paths::backups::COPY_PREFIX;
 use etcd_charm_ports::plural::counted;
 use etcd_charm_ports::{clock, etcd, host};
 use etcd_charm_rules::decide::backups::notices;
@@ -176,6 +177,13 @@ impl StoredState {
     ) -> Result<(Source, Option<Living>)> {
         let mut source =
             request::find(&opened.store, self.whose(opened), backup_id(&self.backup_id)?, depth).await?;
+        let is_unnamed_copy = self.source.is_empty() && source.name.starts_with(COPY_PREFIX);
+        ensure!(
+            !(is_unnamed_copy && self.is_latest()),
+            "that backup is only in a copy of another unit's store, which lacks all writes since it was made: leave out \
+             backup-id for the cluster's latest revision, or add source={} for the last one in that copy",
+            source.name
+        );
         let living = living(opened, &mut source, self.until()?, depth, world).await?;
         Ok((source, living))
     }

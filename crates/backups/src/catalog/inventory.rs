@@ -137,6 +137,7 @@ impl Inventory {
             "encrypted": full.is_encrypted,
             "recipients": self.manifests.get(full).map(|manifest| &manifest.recipients),
             "whole": full.is_whole(),
+            "suspect": full.is_suspect,
             "drill-failed": self.source.failed_drill(full).is_some(),
         })
     }

@@ -217,7 +217,9 @@ fn bases(source: &Source, policy: Policy) -> BTreeMap<TimelineId, Point> {
     for timeline in &source.timelines {
         let Some(needed) = first_in_window(timeline, policy) else { continue };
         let history = History::of(source, timeline);
-        let base = history.whole_fulls().rfind(|full| full.id <= needed).map_or(BEGINNING, |full| full.id);
+        // A restore starts from a suspect backup only on request, so the one before it must stay.
+        let sound = history.whole_fulls().rfind(|full| full.id <= needed && !full.is_suspect);
+        let base = sound.map_or(BEGINNING, |full| full.id);
         keep_from(&mut bases, &history, base, policy.window);
         let is_current = matches!(policy.window, Window::Since(then, _) if timeline.id >= then);
         if policy.fills_holes && is_current {
@@ -341,6 +343,13 @@ mod tests {
         assert_eq!(gone(1, Window::Since(id(1), point(4))), (vec![], vec![]), "it lived until its successor");
         assert_eq!(gone(1, Window::Unknown), (vec![], vec![]));
         assert_eq!(gone(2, Window::Off), (vec![4, 10, 20], vec![6, 20, 35, 50]));
+    }
+
+    #[test]
+    fn the_window_never_begins_with_a_suspect_backup() {
+        let mut source = drilled();
+        source.timelines[1].fulls[1].is_suspect = true;
+        assert_eq!(gone(&source, 1, Window::Since(id(2), point(20)), Drilled::Any), (vec![4], vec![6]));
     }
 
     #[test]

@@ -2,29 +2,53 @@
 
 use anyhow::{Error, Result, anyhow};
 use etcd_charm_backups::catalog::listing::Depth;
+use etcd_charm_backups::catalog::{Source, history};
 use etcd_charm_backups::format::names::Point;
 use etcd_charm_backups::restore::refusal::BadRequest;
 use etcd_charm_backups::restore::target::{Target, Until};
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::lists::abridged;
-use etcd_charm_rules::decide::backups::other_units::{self, Need, Why};
+use etcd_charm_rules::decide::backups::other_units::{self, Need, Referral, Why};
 
 use super::{Request, copy, own_store};
 use crate::actions::report::WithNext;
 
+/// The way to what another unit has.
+struct Way {
+    /// What the commands do.
+    explanation: String,
+    commands: String,
+}
+
+/// The refusal that ends with `alternative`, which is empty or a clause.
+fn refuse(why: &str, way: Option<Way>, alternative: &str) -> Error {
+    match way {
+        Some(Way { explanation, commands }) => {
+            WithNext { why: format!("{why}; {explanation}{alternative}"), next: commands }.into()
+        }
+        None => anyhow!("{why}{alternative}"),
+    }
+}
+
 impl Request<'_> {
     /// Completes the refusal of `restore` for this target.
     pub async fn advise_restore(&self, error: Error, target: Target) -> Error {
-        let clauses = self.retired_store(&error) + &self.despite_suspicion("restore", " check=true", &error);
-        let why = format!("{error:#}{clauses}");
+        let why = format!("{error:#}");
+        let alternatives =
+            self.retired_store(&error) + &self.despite_suspicion("restore", " check=true", &error);
         let Some(referral) = self.referral_for(&error).await else {
-            return if clauses.is_empty() { error } else { anyhow!(why) };
+            return if alternatives.is_empty() { error } else { refuse(&why, None, &alternatives) };
         };
-        if let Some(BadRequest::UnknownBackup(id)) = error.downcast_ref() {
-            let why = format!("{why}; {}", referral.may_have("that backup"));
-            return self.lead_to_backup(why, &referral.units, *id, target.until).await;
+        let Some(BadRequest::UnknownBackup(id)) = error.downcast_ref() else {
+            let why = format!("{why}; {}", referral.may_have("that state"));
+            return refuse(&why, self.way_to_state(&referral, target), &alternatives);
+        };
+        let mut why = format!("this unit's store has no backup {id}; {}", referral.may_have("it"));
+        if !matches!(referral.why, Why::CreatedBackup(_)) {
+            why +=
+                &format!("; first make sure that the ID is right: {}", referral.command("list-backups", ""));
         }
-        self.lead_to_copy(format!("{why}; {}", referral.may_have("that state")), referral.first())
+        refuse(&why, self.way_to_backup(&referral, *id, target.until).await, &alternatives)
     }
 
     /// Fails if the target is the latest backup or revision, and another unit's store has or may have a later one.
@@ -35,64 +59,75 @@ impl Request<'_> {
             _ => return Ok(()),
         };
         let Some(source) = self.list_own_directory(Depth::LATEST).await? else { return Ok(()) };
+        if target.backup.is_some_and(|id| !is_in_newest_history(&source, id)) {
+            return Ok(());
+        }
         let own = own_store(&source);
         let Some(referral) = other_units::refer(self.world, &own, need) else { return Ok(()) };
 
-        let (what, pinned) = if need == Need::LatestBackup {
-            ("latest backup", own.newest_backup.map(|id| Target { backup: Some(id.into()), ..target }))
-        } else {
-            ("last revision", own.end.map(|end| Target { until: Until::Revision(end.revision), ..target }))
-        };
-        let mut why = match referral.why {
-            Why::Paused => {
-                "nothing was changed: this unit's built-in store was paused for lack of space".to_owned()
-            }
-            _ => format!("nothing was changed: this unit's store lacks the application's {what}"),
-        };
-        if let Some((words, pinned)) = self.words.as_ref().zip(pinned) {
-            let command = copy::check(self.world, &words.with_target(pinned));
-            why += &format!("; to restore its {what} anyway: {command}");
-        }
-        let later = match referral.why {
+        let (later, way) = match referral.why {
             Why::CreatedBackup(backup) => {
                 let id = Point::from(backup);
-                let why = format!("{why}; {}", referral.may_have(&format!("the later backup {id}")));
-                return Err(self.lead_to_backup(why, &referral.units, id, Until::Backup).await);
+                (format!("a later backup, {id}"), self.way_to_backup(&referral, id, Until::Backup).await)
             }
-            Why::EndsLater(end) => format!("later writes, up to revision {}", end.revision),
-            _ if need == Need::LatestBackup => "a later backup".to_owned(),
-            _ => "later writes".to_owned(),
+            _ if need == Need::LatestBackup => {
+                ("a later backup".to_owned(), self.way_to_state(&referral, target))
+            }
+            _ => ("later writes".to_owned(), self.way_to_state(&referral, target)),
         };
-        Err(self.lead_to_copy(format!("{why}; {}", referral.may_have(&later)), referral.first()))
+        let pause = match referral.why {
+            Why::Paused => "this unit's built-in store was paused for lack of space; ",
+            _ => "",
+        };
+        let why = format!("nothing was changed: {pause}{}", referral.may_have(&later));
+        // A revision is named even for a backup, because its ID would also select a suspect one.
+        let own_latest = if need == Need::LatestBackup { own.newest_backup } else { own.end };
+        let alternative = self.words.as_ref().zip(own_latest).map(|(words, latest)| {
+            let older = words.with_target(Target { until: Until::Revision(latest.revision), ..target });
+            format!("; to restore this unit's older data instead: {}", copy::check(self.world, &older))
+        });
+        Err(refuse(&why, way, &alternative.unwrap_or_default()))
     }
 
-    /// Adds the way to a full backup that one of these units has. This unit's change log usually has the same keys.
-    async fn lead_to_backup(&self, why: String, units: &[UnitName], id: Point, until: Until) -> Error {
-        let Some(words) = &self.words else { return anyhow!(why) };
+    /// The way to a full backup that one of these units has. This unit's change log usually has the same keys.
+    async fn way_to_backup(&self, referral: &Referral, id: Point, until: Until) -> Option<Way> {
+        let words = self.words.as_ref()?;
         if until == Until::Backup
             && let Ok(Some(source)) = self.list_own_directory(Depth::since_revision(id.revision - 1)).await
             && let Some(target) = Target::in_place_of(id, &source)
         {
-            let next = copy::check(self.world, &words.with_target(target));
-            let why = format!("{why}; this unit's change log has the same revision: {next}");
-            return WithNext { why, next }.into();
+            let commands = copy::check(self.world, &words.with_target(target));
+            let explanation =
+                format!("to restore that backup's revision from this unit's change log: {commands}");
+            return Some(Way { explanation, commands });
         }
-        self.with_copy(why, units, &words.with_target(Target { until, backup: Some(id) }))
+        self.way_by_copy(&referral.units, &words.with_target(Target { until, backup: Some(id) }))
     }
 
-    /// Adds the way to repeat the request on a copy of this unit's store.
-    fn lead_to_copy(&self, why: String, unit: &UnitName) -> Error {
-        match &self.words {
-            Some(words) => self.with_copy(why, std::slice::from_ref(unit), &words.to_string()),
-            None => anyhow!(why),
-        }
+    /// The way to the target in a copy of the likeliest unit's store, which has other backup IDs than this unit's.
+    fn way_to_state(&self, referral: &Referral, target: Target) -> Option<Way> {
+        let words = self.words.as_ref()?;
+        let words = match target {
+            Target { backup: None, .. } => words.to_string(),
+            Target { until: Until::Backup, backup: Some(id) } => {
+                words.with_target(Target { until: Until::Revision(id.revision), backup: None })
+            }
+            Target { backup: Some(_), .. } => words.without(&["backup-id"]).to_string(),
+        };
+        self.way_by_copy(&referral.units[..1], &words)
     }
 
-    fn with_copy(&self, why: String, units: &[UnitName], words: &str) -> Error {
-        let Some(next) = copy::commands(self.world, units, words) else { return anyhow!(why) };
+    fn way_by_copy(&self, units: &[UnitName], words: &str) -> Option<Way> {
         let from = abridged(units);
-        let why =
-            format!("{why}: the commands in next copy those on {from} to this unit, and check their restore");
-        WithNext { why, next }.into()
+        Some(Way {
+            explanation: format!(
+                "the commands in next copy the backups on {from} to this unit, and check their restore"
+            ),
+            commands: copy::commands(self.world, units, words)?,
+        })
     }
+}
+
+fn is_in_newest_history(source: &Source, id: Point) -> bool {
+    history::newest(source).is_some_and(|newest| newest.fulls.iter().any(|full| full.id == id))
 }

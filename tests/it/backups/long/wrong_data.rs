@@ -36,10 +36,13 @@ fn the_latest_backup_is_the_one_that_another_unit_has_taken() {
     let (by_id, _) = model.action(UNIT, &["restore", &format!("backup-id={}", text(&id))]);
     let (latest, refusal) = model.action(UNIT, &["restore", "backup-id=latest"]);
     let refusal = refusal.unwrap();
-    assert!(refusal.contains(&format!("etcd/2 have the later backup {}", text(&id))), "{refusal}");
+    assert!(refusal.contains(&format!("etcd/2 has a later backup, {}", text(&id))), "{refusal}");
     assert_eq!(latest["next"], by_id["next"]);
-    let own = refusal.split_once("anyway: ").unwrap().1.split(';').next().unwrap();
+    let own = refusal.split_once("instead: ").unwrap().1;
     model.paste(own);
+    let by_copy = ["restore", &format!("backup-id={}", text(&id)), "revision=latest", "check=true"];
+    model.paste(text(&model.action(UNIT, &by_copy).0["next"]).trim());
+    assert!(model.failing_action(UNIT, &by_copy).contains("lacks all writes since it was made"));
     restore_as_printed(model, text(&latest["next"]));
     assert_eq!(model.get(UNIT, "order"), "paid");
 
@@ -73,7 +76,7 @@ fn the_latest_revision_comes_from_the_members_that_failed_last() {
     wait_until("the advice to restore", || model.check_all().shown(UNIT).contains("revision=latest"));
 
     let (results, refusal) = model.action(UNIT, &["restore", "revision=latest"]);
-    assert!(refusal.unwrap().contains("have later writes"));
+    assert!(refusal.unwrap().contains("has later writes"));
     restore_as_printed(model, text(&results["next"]));
     assert_eq!(model.get(UNIT, "order"), "paid");
 }

@@ -18,6 +18,8 @@ use crate::world::backups::StorePoint;
 
 /// The stores of members that fail together end within this many milliseconds of each other.
 const SAME_END_MS: u64 = 10_000;
+/// By how many seconds another unit's clock may be ahead.
+const CLOCK_SLACK_S: u64 = 60;
 
 /// What this unit's store has now.
 #[derive(Debug, Clone, Default)]
@@ -98,7 +100,7 @@ impl Referral {
                 format!("each unit has a store of its own, and the backups on {units} may have {what}")
             }
             Why::CreatedBackup(_) | Why::EndsLater(_) => {
-                format!("each unit has a store of its own, and the backups on {units} have {what}")
+                format!("each unit has a store of its own, and the store on {} has {what}", self.first())
             }
         }
     }
@@ -173,7 +175,7 @@ pub fn refer(w: &World, own: &OwnStore, need: Need) -> Option<Referral> {
     match need {
         Need::Since(since_s) => began_earlier(holders, own, since_s),
         Need::Missing => Referral::to(holders, Why::OwnStores),
-        Need::Backup { revision, at_ms } => with_backup(holders, revision, at_ms),
+        Need::Backup { revision, at_ms } => with_backup(holders, revision, at_ms, w.now_s),
         Need::LatestBackup => with_later_backup(holders, own).or_else(after_pause),
         Need::LatestRevision => with_later_end(holders, own).or_else(after_pause),
     }
@@ -187,15 +189,19 @@ fn began_earlier(holders: &[Holder<'_>], own: &OwnStore, since_s: u64) -> Option
     Referral::to(holders.iter().filter(|holder| holder.began_s < first_s), Why::BeganEarlier)
 }
 
-fn with_backup(holders: &[Holder<'_>], revision: i64, at_ms: u64) -> Option<Referral> {
+/// An ID that is evidently mistyped leads nowhere.
+fn with_backup(holders: &[Holder<'_>], revision: i64, at_ms: u64, now_s: u64) -> Option<Referral> {
     for holder in holders {
-        if let Some(created) = holder.record.created_backup
-            && (created.revision, created.at_ms) == (revision, at_ms)
-        {
-            return Referral::to([holder], Why::CreatedBackup(created));
+        if let Some(created) = holder.record.created_backup.filter(|created| created.at_ms == at_ms) {
+            return Referral::to([holder], Why::CreatedBackup(created))
+                .filter(|_| created.revision == revision);
         }
     }
-    Referral::to(holders.iter().filter(|holder| holder.began_s <= at_ms / 1000), Why::OwnStores)
+    let at_s = at_ms / 1000;
+    if at_s > now_s + CLOCK_SLACK_S {
+        return None;
+    }
+    Referral::to(holders.iter().filter(|holder| holder.began_s <= at_s), Why::OwnStores)
 }
 
 fn with_later_backup(holders: &[Holder<'_>], own: &OwnStore) -> Option<Referral> {

@@ -47,7 +47,9 @@ fn a_backup_id_leads_to_the_unit_that_took_it_or_else_to_each_that_may_have() {
     record(&mut w, 1).created_backup = Some(point(9, 700));
     let holders = |revision, at_ms| numbers(&w, &OwnStore::default(), Need::Backup { revision, at_ms });
     assert_eq!(holders(9, 700_000), [1]);
-    assert_eq!(holders(8, 700_000), [2, 1]);
+    assert_eq!(holders(8, 650_000), [2, 1]);
+    assert!(holders(8, 700_000).is_empty(), "the backup of that moment has another revision");
+    assert!(holders(8, (w.now_s + 3600) * 1000).is_empty(), "that time is still to come");
     assert_eq!(holders(8, 500_000), [2]);
 }
 
