@@ -26,7 +26,9 @@ fn record_late(cluster: &mut Cluster, off_ms: u64) -> RangeInclusive<i64> {
 fn offers_undo(cluster: &Cluster, listed: &Results) -> bool {
     let has_loss = |entry: &Section| {
         let mut touched = cluster.touched.iter();
-        touched.any(|(key, it)| it.is_taken && entry.names(key) && oracle::spans(entry, it.revision))
+        touched.any(|(key, it)| {
+            it.is_taken && !it.is_edited && entry.names(key) && oracle::spans(entry, it.revision)
+        })
     };
     sections(&listed["output"]).iter().any(|it| it.is_entry() && !it.has_only_edits() && has_loss(it))
 }
