@@ -72,7 +72,7 @@ impl BackupProblem {
             }
             Self::ScheduleEnded => Short::new("backup_schedule names no future time").then("correct it"),
             Self::UncertainClock => Short::new("the clock is uncertain").then("check the units' clocks"),
-            Self::OtherAddress => Short::new("uploads wait, because the machine has another address"),
+            Self::OtherAddress => Short::new("this machine has another address"),
             Self::Other => Short::new("a task of the backup service is failing"),
         }
     }
