@@ -134,7 +134,7 @@ test-rest: machines needs-test-rest sim ## run the part of make test-all that ma
 	@scripts/as-root $(JUJU_SIM) image >&2 | $(BESIDE) charm lint doc PLATFORM=$(ARCHITECTURE)
 	@scripts/as-root $(JUJU_SIM) image
 	@scripts/lint-python
-	@ETCD_TRACKS=3.5 cargo test --locked --quiet --workspace --lib --features against-etcd -- decide::rig:: simulation:: ::slow::
+	@ETCD_TRACKS=3.5 cargo test --locked --quiet --workspace --lib --features against-etcd -- rig:: simulation:: ::slow::
 	@ETCD_TRACKS='$(filter-out 3.5,$(TESTED_TRACKS))' scripts/test
 	@JUJU= IMITATE=4.0 scripts/integration -q --ignore tests/integration/test_waking.py
 

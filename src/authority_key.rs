@@ -89,7 +89,7 @@ pub(crate) async fn forget(world: &World, tools: &Tools) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::juju::FakeTools;
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
 
     use super::*;
 

@@ -190,8 +190,8 @@ async fn statuses(world: &World, status: &Status, tools: &Tools) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::juju::FakeTools;
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
     use etcd_charm_rules::event::Event;
+    use etcd_charm_rules::rig::worlds::{settled, three};
     use etcd_charm_rules::world::Leadership;
 
     use super::*;
@@ -244,6 +244,6 @@ mod tests {
         let alarm = Reason::from(etcd_charm_rules::reason::HealthReason::NoSpace);
         let told = with_trouble(alarm.clone(), trouble.clone()).status().to_string();
         assert_eq!(told, format!("blocked {alarm}; The internal CA: it has no key"));
-        assert_eq!(with_trouble(etcd_charm_rules::decide::rig::worlds::healthy(3), trouble.clone()), trouble);
+        assert_eq!(with_trouble(etcd_charm_rules::rig::worlds::healthy(3), trouble.clone()), trouble);
     }
 }

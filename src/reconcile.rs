@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use etcd_charm_ports::juju::{Context, Tools};
-use etcd_charm_rules::decide::access::grants;
 use etcd_charm_rules::decide::backups::verdict;
 use etcd_charm_rules::decide::reports::last_status::LastStatus;
 use etcd_charm_rules::decide::reports::status;
+use etcd_charm_rules::decide::trust::access::grants;
 use etcd_charm_rules::decide::{self, Next, Waiting};
 use etcd_charm_rules::event::Event;
 use etcd_charm_rules::hook_loop::{Directive, HookLoop, Sleep};

@@ -116,7 +116,7 @@ fn voter_urls<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::{member, settled, three};
+    use etcd_charm_rules::rig::worlds::{member, settled, three};
     use etcd_charm_rules::world::Membership;
     use etcd_charm_rules::world::RestartDue;
 
@@ -125,7 +125,7 @@ mod tests {
     /// Another member may have the address by now, and would be taken for this unit's own server.
     #[test]
     fn a_server_that_waits_for_its_restart_is_asked_only_on_this_machine() {
-        use etcd_charm_rules::decide::rig::worlds::{settled, three};
+        use etcd_charm_rules::rig::worlds::{settled, three};
         let mut host = settled(0, &three()).host;
         (host.server.config, host.server.restart_due) =
             (None, Some(RestartDue::parse("https://192.0.2.1:2379")));

@@ -261,7 +261,7 @@ pub(super) async fn another(world: &World) -> Result<Client, StepError> {
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::juju::FakeTools;
-    use etcd_charm_rules::decide::rig::worlds::{member, settled, three};
+    use etcd_charm_rules::rig::worlds::{member, settled, three};
     use etcd_charm_rules::world::Leadership;
     use etcd_charm_rules::world::Membership;
 

@@ -232,7 +232,7 @@ fn put_back(kept: &Path, member: &Path) -> Result<Option<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::host::files;
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
     use etcd_charm_rules::world::ConfigFile;
 
     use super::*;

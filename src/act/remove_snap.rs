@@ -192,7 +192,7 @@ fn unlink_revisions(home: &Path) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::host::FakeSnapd;
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
 
     use super::*;
 

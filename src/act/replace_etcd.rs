@@ -231,7 +231,7 @@ async fn go_back(pending: &PendingUpgrade, why: &str, world: &World) -> Result<(
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::host::{FakeSnapd, Installed, Release};
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
     use etcd_charm_rules::state::installation::Installation;
 
     use super::*;

@@ -259,7 +259,7 @@ pub(super) async fn follow(channel: &Channel) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
 
     use super::*;
 

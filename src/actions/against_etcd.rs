@@ -12,8 +12,8 @@ use etcd_charm_ports::etcd::test_server::{
 };
 use etcd_charm_ports::etcd::{Client, Error, MemberId, Settings, commit_all, log_end, patience};
 use etcd_charm_ports::juju::{Tools, UnitName};
-use etcd_charm_rules::decide::rig::worlds::ready;
 use etcd_charm_rules::relations::certificates::Pair;
+use etcd_charm_rules::rig::worlds::ready;
 use etcd_charm_rules::world::{Peer, World};
 use tokio::time::timeout;
 

@@ -162,7 +162,7 @@ pub(super) fn why_silent(own_server: &OwnServer) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::{member, status};
+    use etcd_charm_rules::rig::worlds::{member, status};
 
     use super::*;
 

@@ -345,10 +345,7 @@ mod tests {
 
     #[tokio::test]
     async fn earlier_copies_of_the_data_are_listed() {
-        let w = etcd_charm_rules::decide::rig::worlds::settled(
-            0,
-            &etcd_charm_rules::decide::rig::worlds::three()[..1],
-        );
+        let w = etcd_charm_rules::rig::worlds::settled(0, &etcd_charm_rules::rig::worlds::three()[..1]);
         let mut look = Local::from(&w);
         let path = "/var/lib/etcd-charm/kept/member.removed-1".to_owned();
         look.host.disk.kept.copies =

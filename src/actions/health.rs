@@ -156,7 +156,7 @@ fn why_unhealthy(look: &Local) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::{member, settled, three};
+    use etcd_charm_rules::rig::worlds::{member, settled, three};
 
     use super::*;
 

@@ -105,7 +105,7 @@ pub(super) fn check(before: &Installed, wanted: &Version, may_go_back: bool) -> 
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::etcd::Permission;
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
     use etcd_charm_rules::state::recovery::Recovery;
 
     use super::*;

@@ -187,7 +187,7 @@ fn done(world: &World) -> Results {
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::juju::FakeTools;
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
     use etcd_charm_rules::state::recovery::Phase;
 
     use super::*;

@@ -77,7 +77,7 @@ fn why_needed(look: &Local) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
     use etcd_charm_rules::world::Kept;
 
     use super::*;

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, anyhow, bail};
 use etcd_charm_ports::times;
-use etcd_charm_rules::decide::access::requested_rotation::{self, Plan, RemainingAccess};
+use etcd_charm_rules::decide::trust::access::requested_rotation::{self, Plan, RemainingAccess};
 use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@ use etcd_charm_ports::host::record;
 use etcd_charm_ports::paths::COMMON;
 use etcd_charm_ports::paths::backups::{REPORT, REPORTS};
 use etcd_charm_ports::tls::{self, Bundle, Validity};
-use etcd_charm_rules::decide::access::expiry;
+use etcd_charm_rules::decide::trust::access::expiry;
 use etcd_charm_rules::world::backups::BackupReport;
 use etcd_charm_rules::world::lifetimes::{self, CertificateLifetime, Role};
 use etcd_charm_rules::world::reserve::MemberDisk;
@@ -170,7 +170,7 @@ fn certificates(facts: &Facts, now_s: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::first_hook;
+    use etcd_charm_rules::rig::worlds::first_hook;
     use etcd_charm_rules::world::backups::{Figures, LostWrites};
 
     use super::*;

@@ -476,7 +476,7 @@ mod tests {
     /// It was healthy when this run looked, and has not come back from its own restart.
     #[tokio::test]
     async fn members_are_asked_again_before_another_one_restarts() {
-        use etcd_charm_rules::decide::rig::worlds::{settled, three};
+        use etcd_charm_rules::rig::worlds::{settled, three};
         let mut members = three();
         for member in &mut members {
             member.client_urls = vec!["https://127.0.0.1:1".into()];
@@ -491,7 +491,7 @@ mod tests {
 
     #[test]
     fn a_reassigned_address_makes_no_member_healthy() {
-        use etcd_charm_rules::decide::rig::worlds::{CLUSTER, member, status};
+        use etcd_charm_rules::rig::worlds::{CLUSTER, member, status};
         let (own, other) = (member(0, false), member(1, false));
         assert_eq!(stranger(&status(&own), &own, Some(CLUSTER)), None);
         assert_eq!(stranger(&status(&own), &own, None), None);
@@ -502,7 +502,7 @@ mod tests {
 
     #[test]
     fn a_member_that_names_another_raft_leader_than_the_quorum_stands_apart() {
-        use etcd_charm_rules::decide::rig::worlds::{status, three};
+        use etcd_charm_rules::rig::worlds::{status, three};
         let found = |leaders: [Option<u64>; 3]| {
             let named = |(member, leader): (&Member, Option<u64>)| MemberStatus {
                 raft_leader: leader.map(MemberId),

@@ -52,7 +52,7 @@ fn of_cluster(status: MemberStatus, cluster: Option<ClusterId>) -> Result<Member
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::{member, status};
+    use etcd_charm_rules::rig::worlds::{member, status};
 
     use super::*;
 

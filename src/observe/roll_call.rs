@@ -192,7 +192,7 @@ async fn first_of<T>(preferred: impl Future<Output = T>, other: impl Future<Outp
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
     use tokio::net::TcpListener;
 
     use super::*;

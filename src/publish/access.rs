@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::juju::{Tools, one_line};
-use etcd_charm_rules::decide::access::{grants, last_steps};
+use etcd_charm_rules::decide::trust::access::{grants, last_steps};
 use etcd_charm_rules::issuing;
 use etcd_charm_rules::reason::AccessTrouble;
 use etcd_charm_rules::relations::changes;

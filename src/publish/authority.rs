@@ -3,8 +3,8 @@
 
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::juju::Tools;
-use etcd_charm_rules::decide::certificates::client_certificates::{forgets_authority, to_share};
-use etcd_charm_rules::decide::certificates::internal_authority::to_issue;
+use etcd_charm_rules::decide::trust::certificates::client_certificates::{forgets_authority, to_share};
+use etcd_charm_rules::decide::trust::certificates::internal_authority::to_issue;
 use etcd_charm_rules::issuing;
 use etcd_charm_rules::relations::authority::{KEY, ServerCaRecord};
 use etcd_charm_rules::relations::changes;

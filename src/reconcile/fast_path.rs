@@ -12,7 +12,7 @@ use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::Users;
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::juju::{Context, Tools};
-use etcd_charm_rules::decide::reports::monitoring;
+use etcd_charm_rules::decide::services::monitoring;
 use etcd_charm_rules::decide::{self, steady};
 use etcd_charm_rules::reason::{Flag, Reason, Warning};
 use etcd_charm_rules::world::World;
@@ -142,7 +142,7 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::juju::{Answers, FakeTools, Memory};
-    use etcd_charm_rules::decide::rig::worlds::{healthy, settled, three};
+    use etcd_charm_rules::rig::worlds::{healthy, settled, three};
     use etcd_charm_rules::step::StepKind;
 
     use super::*;

@@ -4,45 +4,35 @@
 //! Read it as a runbook. The rules are tried in order, and the first one with an answer decides. After every
 //! step the world is observed again, so no rule needs to know what another has done.
 
-pub mod access;
-mod advice;
+pub(crate) mod advice;
 pub mod backups;
-pub mod ca_change;
-pub mod ca_schedule;
-mod ca_waits;
-pub mod certificates;
-mod daemon;
 pub mod data;
-mod delay;
 pub mod disasters;
 pub mod members;
-mod network;
 mod outcome;
 pub mod reports;
-#[cfg(any(test, feature = "testing"))]
-pub mod rig;
-mod rotation;
 pub mod server;
+pub mod services;
 pub mod steady;
-mod symptoms;
 #[cfg(test)]
 mod tests;
+pub mod trust;
 pub mod versions;
-mod waker;
-mod wording;
 
 use etcd_charm_ports::paths::STORAGE;
 pub use outcome::{Next, Waiting};
 
-use self::access::{grants, port_trust, revocation, users};
-use self::certificates::{ca_rotation, client_certificates};
 use self::data::{deleted, inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
 use self::members::{
     divergence, etcd_users, healing, leaving, membership, outvoted, paused, set_back, startup_check,
 };
-use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
+use self::reports::{publication, status};
 use self::server::{defragmentation, fallback, no_space, service, warnings};
+use self::services::{housekeeping, monitor, nagios_checks, waker};
+use self::trust::access::{grants, port_trust, revocation, users};
+use self::trust::certificates::{ca_rotation, client_certificates};
+use self::trust::{access, ca_schedule, certificates};
 use self::versions::{
     attached_snap, install, old_revisions, release, snapd, upgrade, upgrade_window, v2_cleanup,
 };
@@ -69,7 +59,7 @@ pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
 }
 
 /// Work that becomes due by the clock alone, which no hook announces: each says when (Unix time, in seconds).
-const TIMED: &[fn(&World) -> Option<u64>] = &[
+pub(crate) const TIMED: &[fn(&World) -> Option<u64>] = &[
     access::expiry::warning_changes_s,
     backups::built_in::deletion_s,
     backups::drop_s,
@@ -114,7 +104,7 @@ pub fn next(w: &World) -> Next {
         .unwrap_or(next);
     let next = revocation::reset_connections(w, &next).unwrap_or(next);
     #[cfg(any(test, feature = "testing"))]
-    rig::check::enforce(w, &next);
+    crate::rig::check::enforce(w, &next);
     next
 }
 

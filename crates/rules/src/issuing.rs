@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use etcd_charm_ports::etcd::ROOT;
 use etcd_charm_ports::tls::{self, Authority, Certificate, DAY_S, Request, Validity};
 
-use crate::decide::certificates::internal_authority::Issue;
+use crate::decide::trust::certificates::internal_authority::Issue;
 use crate::relations::access::{CaGeneration, Holder, metrics_serial};
 use crate::relations::authority::{Draft, SHARED_NAME};
 use crate::relations::certificates::Pair;

@@ -30,6 +30,8 @@ pub mod options;
 pub mod reason;
 pub mod relations;
 pub mod remedy;
+#[cfg(any(test, feature = "testing"))]
+pub mod rig;
 pub mod state;
 pub mod step;
 pub mod waking;

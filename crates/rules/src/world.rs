@@ -4,7 +4,6 @@
 //! [`Reading::Unknown`] with its cause, and no rule may treat it as "there is none".
 
 mod attempts;
-mod authority;
 pub mod backups;
 pub mod built_in;
 pub mod by_hand;
@@ -51,6 +50,7 @@ pub mod restart_safety;
 pub mod retention;
 pub mod room;
 mod secret;
+mod server_ca;
 mod service;
 pub mod shared_client;
 mod snapd;
@@ -65,7 +65,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 pub use attempts::Attempts;
-pub use authority::{ServerCa, ServerCaBags, ServerCaFacts, ServerCaReply};
 pub use certificates::InstalledCertificates;
 pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
@@ -82,6 +81,7 @@ pub use port_trust::{CaDraft, Identity, PortTrust, PortTrustChange, PortTrustRec
 pub use reading::Reading;
 pub use room::Room;
 pub use secret::{SecretContent, SecretError};
+pub use server_ca::{ServerCa, ServerCaBags, ServerCaFacts, ServerCaReply};
 pub use service::{Lifetime, Service};
 pub use snapd::{SnapdSays, Unready};
 pub use source::Source;

@@ -2,8 +2,8 @@
 
 use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::{clock, etcd, host, times};
-use etcd_charm_rules::decide::access::expiry;
 use etcd_charm_rules::decide::reports::{checkup, status, warnings};
+use etcd_charm_rules::decide::trust::access::expiry;
 use etcd_charm_rules::relations::port_trust::Anchor;
 use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::backups::{BackupReport, Figures};

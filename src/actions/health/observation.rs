@@ -76,7 +76,7 @@ fn weigh(etcd: &mut Etcd, reads: &[(MemberId, bool)]) {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
 
     use super::*;
 

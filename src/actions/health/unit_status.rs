@@ -114,7 +114,7 @@ async fn set(reason: &Reason, tools: &Tools) -> Result<StoredStatus> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::rig::worlds::{settled, three};
     use etcd_charm_rules::world::{Health, OwnServer};
 
     use super::*;

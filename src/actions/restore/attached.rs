@@ -277,7 +277,7 @@ async fn resource(world: &World, tools: &Tools) -> Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use etcd_charm_ports::juju::FakeTools;
-    use etcd_charm_rules::decide::rig::worlds::ready;
+    use etcd_charm_rules::rig::worlds::ready;
 
     use super::*;
 

@@ -11,9 +11,9 @@ use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::lists::abridged;
 use etcd_charm_ports::plural::counted;
 use etcd_charm_ports::retry::time_to_copy;
-use etcd_charm_rules::decide::access::users;
 use etcd_charm_rules::decide::disasters::restore_impact::affected_clients;
 use etcd_charm_rules::decide::disasters::restore_plan::{Fence, Plan, unfenced};
+use etcd_charm_rules::decide::trust::access::users;
 use etcd_charm_rules::world::{V2Store, World};
 use tokio::sync::oneshot;
 

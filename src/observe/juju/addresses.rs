@@ -229,7 +229,7 @@ mod tests {
         let seen_at = |ingress: Reading<Option<String>>| {
             let bindings =
                 Bindings { cluster: cluster(), db: db(), is_db_of_consumer: false, hostname: String::new() };
-            let elsewhere = Related { ingress, ..etcd_charm_rules::decide::rig::worlds::consumer("db:7") };
+            let elsewhere = Related { ingress, ..etcd_charm_rules::rig::worlds::consumer("db:7") };
             bindings.choose(&UnitRecord::default(), &[elsewhere])
         };
         let (addresses, unknown) = seen_at(Reading::Known(Some("192.0.2.7".to_owned())));

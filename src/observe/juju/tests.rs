@@ -98,8 +98,7 @@ async fn removed_units_are_dropped_and_departing_ones_still_read() {
 
 #[tokio::test]
 async fn leadership_and_goal_state_are_read_again_after_a_long_run() {
-    let mut w =
-        etcd_charm_rules::decide::rig::worlds::settled(0, &etcd_charm_rules::decide::rig::worlds::three());
+    let mut w = etcd_charm_rules::rig::worlds::settled(0, &etcd_charm_rules::rig::worlds::three());
     w.peers.expected = Some([unit("etcd/0")].into());
     let fake = goal(r#"{"units":{"etcd/0":{"status":"active"},"etcd/1":{"status":"dying"}}}"#);
     let now = asked_again(&w, &fake.tools()).await.unwrap();

@@ -2,14 +2,17 @@
 //! named only once its ports were tried, and it shows no sign of life. `rig/check/advice.rs` has the conditions of
 //! every destructive command.
 
+pub(crate) mod network;
+pub(crate) mod symptoms;
+pub(crate) mod wording;
+
 use etcd_charm_ports::etcd::{Member, PortAnswer};
 use etcd_charm_ports::juju::UnitName;
 
+use self::symptoms::Symptom;
+use self::wording::voters;
 use super::disasters::survey::may_have_data;
 use super::members::{healing, startup_check};
-use super::network;
-use super::symptoms::Symptom;
-use super::wording::voters;
 use crate::reason::{HealthReason, Reason};
 use crate::relations::cluster::UnitRecord;
 use crate::remedy::{Advice, Remedy, advise, joined};
@@ -96,7 +99,7 @@ fn wake(w: &World, unit: &UnitName) -> Advice {
 )]
 pub(super) fn checked(w: &World, words: Advice) -> Advice {
     #[cfg(any(test, feature = "testing"))]
-    super::rig::check::advice::enforce(w, &words);
+    crate::rig::check::advice::enforce(w, &words);
     words
 }
 

@@ -21,7 +21,7 @@ use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::times;
 
 use crate::decide::Next;
-use crate::decide::daemon::Wanted;
+use crate::decide::services::daemon::Wanted;
 use crate::event::{Event, LeavingHook};
 use crate::options::{BackupDirectory, KeyPlace, Options};
 use crate::reason::{BackupTrouble, Short, Warning};
@@ -322,7 +322,7 @@ fn secret<'a>(w: &'a World, id: &str) -> Result<&'a Databag, SecretError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{consumer, settled, three};
+    use crate::rig::worlds::{consumer, settled, three};
     use crate::state::recovery::Phase;
     use crate::world::SecretContent;
     use crate::world::backups::BackupService;

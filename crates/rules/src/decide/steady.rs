@@ -41,8 +41,8 @@ mod tests {
     use etcd_charm_ports::host::disk::{Free, Inodes};
 
     use crate::decide::reports::publication::publication;
-    use crate::decide::rig::worlds::{consumer, disk_with, done, free, settled, three};
     use crate::decide::{look_again_s, next};
+    use crate::rig::worlds::{consumer, disk_with, done, free, settled, three};
     use crate::state::store_check::StoreCheck;
     use crate::world::{Reading, World};
 

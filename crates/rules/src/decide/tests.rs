@@ -6,11 +6,11 @@ use etcd_charm_ports::juju::{Databag, StatusKind};
 use etcd_charm_ports::paths::DATA;
 
 use crate::decide::reports::{publication::publication, warnings::certificates_need_a_look};
-use crate::decide::rig::worlds::*;
 use crate::decide::*;
 use crate::options::{Options, WantedChannel};
 use crate::relations::authority::OwnRequest;
 use crate::relations::cluster::ClusterRecord;
+use crate::rig::worlds::*;
 use crate::state::installation::Installation;
 use crate::state::upgrade::RefusedUpgrade;
 use crate::step::{Removal, Step, StepKind};

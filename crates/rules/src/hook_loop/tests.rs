@@ -1,7 +1,7 @@
 //! The limits of a hook's loop.
 
 use super::*;
-use crate::decide::rig::worlds::{settled, three};
+use crate::rig::worlds::{settled, three};
 
 fn follow(hook: &mut HookLoop, next: Next, second: u64) -> Directive {
     hook.follow(next, &settled(0, &three()), Duration::from_secs(second)).unwrap()

@@ -8,10 +8,10 @@ use super::WakeReason::{ChangedState, Deadline, KilledAction, NoRecord, Retry, U
 use super::*;
 use crate::decide::next;
 use crate::decide::reports::publication;
-use crate::decide::rig::worlds::{healthy, peer_of, reason_of, settled, three};
 use crate::event::Event;
 use crate::hook_loop::{Directive, HookLoop};
 use crate::reason::{HealthReason, Reason, Warning};
+use crate::rig::worlds::{healthy, peer_of, reason_of, settled, three};
 use crate::world::{Health, Membership, OwnServer, Service, World};
 
 /// What a woken run does.

@@ -178,8 +178,8 @@ mod tests {
     use etcd_charm_ports::host::Installed;
 
     use super::*;
-    use crate::decide::rig::worlds::{converge_files, settled, three};
     use crate::decide::server::service::own_file;
+    use crate::rig::worlds::{converge_files, settled, three};
     use crate::world::{ConfigFile, Reading};
 
     const EARLIER: &str = include_str!("../../../../tests/charms/earlier-etcd/etcd.conf.yml");

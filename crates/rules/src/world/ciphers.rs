@@ -39,7 +39,7 @@ pub fn missing(w: &World, list: &[String]) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
+    use crate::rig::worlds::{settled, three};
     use crate::world::{ConfigFile, Credentials};
 
     const RSA: &str = include_str!("../../../ports/src/tls/fixtures/rsa.crt");

@@ -167,7 +167,7 @@ mod tests {
     use etcd_charm_ports::etcd::Identity;
 
     use super::*;
-    use crate::decide::rig::worlds::{member, settled, three};
+    use crate::rig::worlds::{member, settled, three};
 
     #[test]
     fn only_a_stop_without_a_sign_of_divergence_may_skip_the_scan() {

@@ -50,7 +50,7 @@ impl World {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{answer_ports, done, settled, three};
+    use crate::rig::worlds::{answer_ports, done, settled, three};
     use crate::step::StepKind;
     use crate::world::{Health, Membership, RestartDue};
 

@@ -53,7 +53,7 @@ fn present(w: &World) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
+    use crate::rig::worlds::{settled, three};
     use crate::world::ConfigFile;
 
     fn with(quota: i64, database_bytes: Option<u64>) -> World {

@@ -91,7 +91,7 @@ mod tests {
     use etcd_charm_ports::etcd::PortAnswer::{Refused, Silent};
 
     use super::*;
-    use crate::decide::rig::worlds::{answer_ports, fill_database, settled, three};
+    use crate::rig::worlds::{answer_ports, fill_database, settled, three};
     use crate::world::restart_safety::{RestartKind, restart_blocker};
     use crate::world::{Health, Reading, RestartDue};
 

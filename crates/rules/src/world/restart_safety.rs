@@ -204,7 +204,7 @@ pub fn may_hold_lock(w: &World, name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{member, settled, status, three, unstarted};
+    use crate::rig::worlds::{member, settled, status, three, unstarted};
     use crate::world::Health;
 
     #[test]

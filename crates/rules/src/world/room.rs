@@ -56,7 +56,7 @@ pub fn log_growth(log_bytes: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::disk_with;
+    use crate::rig::worlds::disk_with;
 
     #[test]
     fn a_log_counts_with_the_size_that_it_will_have() {

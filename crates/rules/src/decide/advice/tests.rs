@@ -6,9 +6,9 @@ use etcd_charm_ports::etcd::PortAnswer::{self, Open, Refused, Rejects, Silent, U
 use crate::decide::disasters::{recovery_plan, restore_plan};
 use crate::decide::next;
 use crate::decide::reports::status::alarm_first;
-use crate::decide::rig::check::advice::check;
-use crate::decide::rig::worlds::{answer_ports, member, reason_of, settled, three};
 use crate::relations::cluster::UnitRecord;
+use crate::rig::check::advice::check;
+use crate::rig::worlds::{answer_ports, member, reason_of, settled, three};
 use crate::step::StepKind;
 use crate::world::{Data, Health, Leadership, Membership, OwnServer, Reading, Service, World};
 

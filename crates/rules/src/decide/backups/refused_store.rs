@@ -35,8 +35,8 @@ mod tests {
     use etcd_charm_ports::juju::StatusKind;
 
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
     use crate::reason::BackupProblem;
+    use crate::rig::worlds::{settled, three};
     use crate::world::backups::{BackupReport, BackupService, StoreCheck, StoreFailure};
 
     fn with_failure(needs_correction: bool) -> World {

@@ -46,9 +46,9 @@ mod tests {
     use super::*;
     use crate::decide::backups::note;
     use crate::decide::backups::tests::running;
-    use crate::decide::rig::worlds::healthy;
     use crate::event::Event;
     use crate::reason::{BackupProblem, StartReason};
+    use crate::rig::worlds::healthy;
     use crate::world::OwnServer;
     use crate::world::backups::{BackupService, LastingTrouble};
 

@@ -91,8 +91,8 @@ pub(crate) fn status(w: &World) -> Option<Reason> {
 mod tests {
     use super::*;
     use crate::decide::members::pause_plan;
-    use crate::decide::rig::worlds::{done, settled, three};
     use crate::decide::{next, steady};
+    use crate::rig::worlds::{done, settled, three};
     use crate::world::RestartDue;
 
     #[test]

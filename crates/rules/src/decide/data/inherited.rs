@@ -55,8 +55,8 @@ pub(crate) fn note(host: &Host) -> Option<Warning> {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::*;
     use crate::event::Event;
+    use crate::rig::worlds::*;
     use crate::step::StepKind;
     use crate::world::{OwnServer, RestartDue};
 

@@ -32,7 +32,7 @@ mod tests {
 
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::*;
+    use crate::rig::worlds::*;
     use crate::state::restore::{Journal, Phase};
     use crate::world::Kept;
 

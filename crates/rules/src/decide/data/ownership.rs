@@ -209,9 +209,9 @@ mod tests {
 
     use super::*;
     use crate::decide::reports::publication::{Publication, publication};
-    use crate::decide::rig::worlds::*;
     use crate::decide::{next, why_hook_fails};
     use crate::event::Event;
+    use crate::rig::worlds::*;
     use crate::world::{ConfigFile, Inside, Leadership, Membership, Mounted, Place, Reading, Service};
 
     const FOREIGN: ClusterId = ClusterId(0xf0);

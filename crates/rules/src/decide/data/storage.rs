@@ -24,8 +24,8 @@ pub(crate) use joining::why_no_room_to_join;
 
 use self::data::{aside, is_set_up, move_to, serves};
 use super::ownership;
+use crate::decide::advice::wording::voters;
 use crate::decide::members::membership;
-use crate::decide::wording::voters;
 use crate::decide::{Next, Waiting};
 use crate::event::Event;
 use crate::reason::{DataReason, Reason};

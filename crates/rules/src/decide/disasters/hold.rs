@@ -9,7 +9,8 @@
 use etcd_charm_ports::etcd::{Hold, Member, Permission};
 use etcd_charm_ports::juju::UnitName;
 
-use crate::decide::{Next, wording};
+use crate::decide::Next;
+use crate::decide::advice::wording;
 use crate::reason::{HealthReason, Reason};
 use crate::remedy::{Remedy, joined};
 use crate::step::Step;
@@ -108,7 +109,7 @@ mod tests {
     use super::*;
     use crate::decide::next;
     use crate::decide::reports::status::alarm_first;
-    use crate::decide::rig::worlds::{CLUSTER, member, settled};
+    use crate::rig::worlds::{CLUSTER, member, settled};
     use crate::world::{Health, Membership, Reading};
 
     fn voters(count: u32) -> Vec<Member> {

@@ -69,10 +69,10 @@ mod tests {
 
     use super::*;
     use crate::decide::reports::publication::publication;
-    use crate::decide::rig::worlds::*;
     use crate::decide::server::service::own_file;
     use crate::decide::{Next, next};
     use crate::relations::cluster::{ClusterRecord, UnitRecord};
+    use crate::rig::worlds::*;
     use crate::step::Step;
     use crate::world::{Leadership, Peer, Place, Reading};
 

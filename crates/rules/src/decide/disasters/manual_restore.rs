@@ -48,8 +48,8 @@ mod tests {
     use super::*;
     use crate::decide::disasters::restore_plan::{self, Snapshot};
     use crate::decide::disasters::restoring;
-    use crate::decide::rig::worlds::{CLUSTER, done, member, settled, three};
     use crate::decide::{Next, next, steady};
+    use crate::rig::worlds::{CLUSTER, done, member, settled, three};
     use crate::step::Step;
     use crate::world::{Data, Heard, Inside, Leadership, Membership, Mounted, OwnServer, Place, Reading};
 

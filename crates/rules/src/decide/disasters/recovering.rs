@@ -81,7 +81,7 @@ mod tests {
     use super::*;
     use crate::decide::next;
     use crate::decide::reports::publication::publication;
-    use crate::decide::rig::worlds::*;
+    use crate::rig::worlds::*;
     use crate::world::{ConfigFile, Membership, OwnServer, Service};
 
     /// The last of three units, whose run was killed in this phase.

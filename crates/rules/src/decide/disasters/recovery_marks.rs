@@ -104,9 +104,9 @@ mod tests {
 
     use super::*;
     use crate::decide::reports::publication::publication;
-    use crate::decide::rig::worlds::*;
     use crate::decide::{Next, next};
     use crate::relations::cluster::UnitRecord;
+    use crate::rig::worlds::*;
     use crate::step::Step;
     use crate::world::recoveries::{Followed, followed};
     use crate::world::{Leadership, Membership, OwnServer, Service};

@@ -19,9 +19,10 @@ use etcd_charm_ports::plural::counted;
 
 use super::survey::Survey;
 use super::{recovery_marks, restoring, revision};
+use crate::decide::advice;
+use crate::decide::advice::{network, wording};
 use crate::decide::members::{etcd_users, healing, leaving};
 use crate::decide::versions::outdated;
-use crate::decide::{advice, network, wording};
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::state::recovery::Premises;
@@ -71,7 +72,7 @@ pub fn plan(world: &World, heard: &Heard, consent: &Consent) -> Result<Plan, Adv
     }
     let revision = revision::first(world.now_s, revision::highest(world, heard));
     #[cfg(any(test, feature = "testing"))]
-    crate::decide::rig::check::actions::enforce_recovery(
+    crate::rig::check::actions::enforce_recovery(
         world,
         heard,
         (consent.is_confirmed, &consent.without),
@@ -99,7 +100,7 @@ pub fn why_not_open(world: &World, before: &Heard, now: &Heard) -> Option<String
         ));
     }
     #[cfg(any(test, feature = "testing"))]
-    crate::decide::rig::check::actions::enforce_opening(world, now);
+    crate::rig::check::actions::enforce_opening(world, now);
     None
 }
 

@@ -6,8 +6,8 @@ use etcd_charm_ports::lists::abridged;
 
 use super::restore_plan::Plan;
 use super::revision::LUA_MAX;
-use crate::decide::access::listing::{self, Rights};
-use crate::decide::access::users::SWITCH;
+use crate::decide::trust::access::listing::{self, Rights};
+use crate::decide::trust::access::users::SWITCH;
 use crate::relations::access::Holder;
 use crate::world::{Reading, World};
 
@@ -81,8 +81,8 @@ fn gateway(w: &World, accounts: &Accounts) -> Option<String> {
 mod tests {
     use super::*;
     use crate::decide::disasters::restore_plan::{self, Snapshot};
-    use crate::decide::rig::worlds::{settled, three};
     use crate::relations::access::Grant;
+    use crate::rig::worlds::{settled, three};
     use crate::world::{Heard, Leadership};
 
     #[test]

@@ -181,12 +181,7 @@ pub fn plan(w: &World, heard: &Heard, snapshot: Snapshot) -> Result<Plan, String
         hold: hold_after_fence(w),
     };
     #[cfg(any(test, feature = "testing"))]
-    crate::decide::rig::check::actions::enforce_restore(
-        w,
-        heard,
-        snapshot.bytes,
-        (&plan.config, plan.revision),
-    );
+    crate::rig::check::actions::enforce_restore(w, heard, snapshot.bytes, (&plan.config, plan.revision));
     Ok(plan)
 }
 
@@ -279,7 +274,7 @@ pub fn swap(w: &World, heard: &Heard, built: &Plan, kept: PathBuf, token: String
     let status = Reason::stopping("Restoring the data");
     let swap = Swap { status, journal, fence: fence(w), hold: hold_after_fence(w) };
     #[cfg(any(test, feature = "testing"))]
-    crate::decide::rig::check::actions::enforce_swap(w, heard, built.revision, swap.fence != Fence::Needless);
+    crate::rig::check::actions::enforce_swap(w, heard, built.revision, swap.fence != Fence::Needless);
     Ok(swap)
 }
 

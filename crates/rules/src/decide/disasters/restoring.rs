@@ -244,7 +244,7 @@ mod tests {
     use super::*;
     use crate::decide::next;
     use crate::decide::reports::publication::publication;
-    use crate::decide::rig::worlds::*;
+    use crate::rig::worlds::*;
     use crate::world::{Leadership, OwnServer, Service};
 
     const RESTORED: ClusterId = ClusterId(0xd2);

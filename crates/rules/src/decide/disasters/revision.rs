@@ -59,7 +59,7 @@ mod tests {
     use etcd_charm_ports::etcd::MemberStatus;
 
     use super::*;
-    use crate::decide::rig::worlds::{member, settled, status, three};
+    use crate::rig::worlds::{member, settled, status, three};
 
     #[test]
     fn a_new_history_starts_above_all_that_is_known_whatever_the_clock_says() {

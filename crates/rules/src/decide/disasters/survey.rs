@@ -152,7 +152,7 @@ fn log(peer: &Peer, answer: Option<&MemberStatus>, is_there: bool, is_recent: bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{member, settled, status, three};
+    use crate::rig::worlds::{member, settled, status, three};
     use crate::world::Membership;
 
     fn unit(number: u32) -> UnitName {

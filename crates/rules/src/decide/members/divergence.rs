@@ -7,11 +7,12 @@
 
 use etcd_charm_ports::etcd::{Member, MemberId};
 
+use crate::decide::Next;
+use crate::decide::advice::wording;
 use crate::decide::data::storage;
 use crate::decide::disasters::restoring;
 use crate::decide::members::{divergence_remedy, healing};
 use crate::decide::versions::outdated;
-use crate::decide::{Next, wording};
 use crate::reason::{HealthReason, Reason};
 use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::step::{Removal, Step, StepKind};

@@ -3,7 +3,7 @@
 use etcd_charm_ports::etcd::Member;
 
 use crate::decide::advice;
-use crate::decide::wording::voters;
+use crate::decide::advice::wording::voters;
 use crate::remedy::{Advice, Remedy, advise};
 use crate::world::comparison::Divergence;
 use crate::world::naming::unit_of;

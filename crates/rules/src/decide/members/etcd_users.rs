@@ -6,7 +6,8 @@
 
 use etcd_charm_ports::etcd::Permission;
 
-use crate::decide::{Next, wording};
+use crate::decide::Next;
+use crate::decide::advice::wording;
 use crate::reason::{HealthReason, Reason};
 use crate::remedy::Remedy;
 use crate::world::{Data, OwnServer, World};
@@ -39,7 +40,7 @@ fn user(w: &World) -> String {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, member, settled, three};
+    use crate::rig::worlds::{done, member, settled, three};
     use crate::step::Step;
     use crate::world::{Health, RestartDue, Service};
 

@@ -7,7 +7,7 @@
 
 use etcd_charm_ports::etcd::Member;
 
-use crate::decide::wording::utc;
+use crate::decide::advice::wording::utc;
 use crate::decide::{Next, advice};
 use crate::reason::{DataReason, Warning};
 use crate::remedy::{Advice, Remedy, advise};
@@ -110,7 +110,7 @@ mod tests {
 
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::*;
+    use crate::rig::worlds::*;
     use crate::state::healed::Healed;
     use crate::step::Removal;
     use crate::world::{Health, Membership, OwnServer, Place};

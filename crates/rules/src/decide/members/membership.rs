@@ -18,11 +18,13 @@ use etcd_charm_ports::etcd::{Member, MemberId};
 use etcd_charm_ports::juju::UnitName;
 
 use super::{first_start, healing};
+use crate::decide::advice::wording;
 use crate::decide::data::storage;
 use crate::decide::disasters::{loss, restoring};
 use crate::decide::server::{addresses, fallback, ports, service, starting};
+use crate::decide::trust::certificates;
 use crate::decide::versions::{install, outdated, version_skew};
-use crate::decide::{Next, Waiting, advice, certificates, wording};
+use crate::decide::{Next, Waiting, advice};
 use crate::reason::{DataReason, MembershipReason};
 use crate::remedy::Advice;
 use crate::step::{Removal, Step, StepKind};
@@ -288,7 +290,7 @@ pub(crate) fn retire_members_without_unit(w: &World) -> Option<Next> {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{CLUSTER, member, ready, settled, three, unstarted};
+    use crate::rig::worlds::{CLUSTER, member, ready, settled, three, unstarted};
     use crate::state::installation::Installation;
     use crate::world::orphans::OUT_OF_REACH_S;
     use crate::world::{Health, KeptCopy, Leadership};
@@ -389,7 +391,7 @@ mod tests {
         for mut w in [ready(1), learner] {
             let old: UnitName = "etcd/0".parse().unwrap();
             w.peers.units.clear();
-            w.peers.departing.insert(old.clone(), crate::decide::rig::worlds::peer_of(&old));
+            w.peers.departing.insert(old.clone(), crate::rig::worlds::peer_of(&old));
             w.peers.leaving.insert(old);
             w.etcd.membership = Membership::Unconfirmed { cause: "refused".into(), last_known: vec![] };
             assert!(!matches!(next(&w), Next::Done(_)), "no hook is bound to follow");
@@ -405,7 +407,7 @@ mod tests {
         w.attempts.failed.insert(StepKind::AddLearner, "waiting until all members are connected".into());
         w.etcd.health.extend([100, 101].map(|id| (MemberId(id), Health::Healthy)));
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
-        let told = crate::decide::rig::worlds::done(next(&w)).to_string();
+        let told = crate::rig::worlds::done(next(&w)).to_string();
         assert!(told.contains("etcd/2 (10.0.0.3) unreachable; check that machine"), "{told}");
     }
 
@@ -435,7 +437,7 @@ mod tests {
         w.attempts.run_age_s += 600;
         assert!(matches!(next(&w), Next::Wait(Waiting::Turn(_))));
         w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
-        let told = crate::decide::rig::worlds::done(next(&w)).message;
+        let told = crate::rig::worlds::done(next(&w)).message;
         assert!(told.contains("etcd/1 (10.0.0.2) unreachable; check that machine; if it is lost"), "{told}");
     }
 
@@ -446,25 +448,19 @@ mod tests {
         w.host.server.service = Service::Failing("no space left on device".into());
         w.attempts.failed.insert(StepKind::StartService, "it ended".into());
         let told = "blocked etcd does not start: no space left on device; ";
-        assert!(
-            crate::decide::rig::worlds::done(next(&w)).to_string().starts_with(told),
-            "nobody else is waiting"
-        );
+        assert!(crate::rig::worlds::done(next(&w)).to_string().starts_with(told), "nobody else is waiting");
         let waits: UnitName = "etcd/3".parse().unwrap();
         w.peers.units.insert(waits.clone(), Peer::default());
         let gives_way = Next::Do(Step::GiveWay(MemberId(102)));
         assert_eq!(next(&w), gives_way);
         let path = "/var/snap/etcd/current/member.removed-1".to_owned();
         w.host.disk.kept.copies = vec![KeptCopy { path, bytes: 64 << 20, is_near: true }; GIVES_WAY_MAX];
-        assert!(
-            crate::decide::rig::worlds::done(next(&w)).to_string().starts_with(told),
-            "it fills the disk"
-        );
+        assert!(crate::rig::worlds::done(next(&w)).to_string().starts_with(told), "it fills the disk");
         w.host.disk.kept.copies.clear();
         w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false)]);
         w.attempts.done.insert(StepKind::GiveWay);
         (w.host.disk.data, w.host.server.service) = (Data::Empty, Service::Stopped);
-        assert!(crate::decide::rig::worlds::done(next(&w)).message.contains("etcd does not start"));
+        assert!(crate::rig::worlds::done(next(&w)).message.contains("etcd does not start"));
         w.attempts.failed.clear();
         assert_eq!(next(&w), Next::Wait(Waiting::Turn("etcd/3".into())), "it has had its turn");
         w.peers.leaving.insert(waits);

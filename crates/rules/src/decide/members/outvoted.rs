@@ -5,8 +5,9 @@
 //! data; only while nothing else is under way; and within the limit of once a day that damaged members have.
 
 use super::{divergence, healing};
+use crate::decide::Next;
 use crate::decide::data::storage;
-use crate::decide::{Next, ca_change};
+use crate::decide::trust::ca_change;
 use crate::event::Event;
 use crate::step::{Removal, Step};
 use crate::world::comparison::Divergence;
@@ -53,7 +54,7 @@ mod tests {
 
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, member, settled, three};
+    use crate::rig::worlds::{done, member, settled, three};
     use crate::state::healed::Healed;
     use crate::world::comparison::{Answer, Comparison, Contents};
     use crate::world::{Health, KeptCopy, Reading};

@@ -3,9 +3,9 @@
 
 use etcd_charm_ports::etcd::MemberId;
 
+use crate::decide::advice::wording::voters;
 use crate::decide::data::ownership;
 use crate::decide::disasters::restoring;
-use crate::decide::wording::voters;
 use crate::decide::{self, Next};
 use crate::reason::{PauseReason, Reason};
 use crate::step::Step;
@@ -44,7 +44,7 @@ pub fn pause(w: &World, is_forced: bool) -> Result<Pause, String> {
     }
     let pause = Pause { leader_candidates: w.leadership_successors() };
     #[cfg(any(test, feature = "testing"))]
-    decide::rig::check::pauses::enforce_pause(w, is_forced, &pause.leader_candidates);
+    crate::rig::check::pauses::enforce_pause(w, is_forced, &pause.leader_candidates);
     Ok(pause)
 }
 
@@ -117,7 +117,7 @@ pub fn restart(w: &World) -> Result<Step, String> {
         return Err(why);
     }
     #[cfg(any(test, feature = "testing"))]
-    decide::rig::check::pauses::enforce_restart(w);
+    crate::rig::check::pauses::enforce_restart(w);
     Ok(Step::RestartService)
 }
 

@@ -2,10 +2,12 @@
 //! member or touches its data, and meanwhile no other member joins, or restarts if that could stop writes.
 
 use super::membership;
-use crate::decide::access::{grants, port_trust, users};
+use crate::decide::advice::wording;
 use crate::decide::data::storage;
 use crate::decide::disasters::restoring;
-use crate::decide::{Next, advice, certificates, wording};
+use crate::decide::trust::access::{grants, port_trust, users};
+use crate::decide::trust::certificates;
+use crate::decide::{Next, advice};
 use crate::event::Event;
 use crate::reason::{PauseReason, Warning};
 use crate::step::Step;

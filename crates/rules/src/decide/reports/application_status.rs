@@ -44,7 +44,7 @@ pub(super) fn record(w: &World) -> Changes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{first_hook, settled, three};
+    use crate::rig::worlds::{first_hook, settled, three};
     use crate::world::Leadership;
 
     fn recorded(source: Option<&str>) -> World {

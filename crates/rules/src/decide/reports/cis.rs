@@ -155,7 +155,7 @@ fn trusts_only_its_own(w: &World) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
+    use crate::rig::worlds::{settled, three};
     use crate::world::ConfigFile;
 
     fn of(file: &str, mode: u32, owner: DataOwner) -> Vec<Check> {

@@ -1,10 +1,10 @@
 //! What the collector of COS on this machine is told. It is told whatever state etcd is in: a cluster without
 //! a quorum needs its alerts most.
 
-use super::monitor;
-use super::monitoring::origin;
+use crate::decide::advice::wording;
 use crate::decide::server::metrics;
-use crate::decide::wording;
+use crate::decide::services::monitor;
+use crate::decide::services::monitoring::origin;
 use crate::relations::Changes;
 use crate::relations::cos_agent::{self, Watched};
 use crate::world::World;
@@ -32,7 +32,7 @@ fn voters(w: &World) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{peer_of, settled, three};
+    use crate::rig::worlds::{peer_of, settled, three};
     use crate::world::{ConfigFile, Leadership, Membership};
 
     fn config(w: &World) -> String {

@@ -5,11 +5,11 @@
 use etcd_charm_ports::juju::StatusKind;
 
 use super::{link_faults, status, warnings};
+use crate::decide::advice::wording::{sick_members, trouble};
 use crate::decide::data::{deleted, ownership};
 use crate::decide::disasters::restoring;
 use crate::decide::members::pause_plan;
 use crate::decide::server::defragmentation;
-use crate::decide::wording::{sick_members, trouble};
 use crate::decide::{Next, advice};
 use crate::reason::{CertificateReason, OptionReason, Reason, StartReason, Warning};
 use crate::remedy::{Advice, advise};
@@ -180,7 +180,7 @@ fn current_warnings(w: &World) -> Vec<Warning> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
+    use crate::rig::worlds::{settled, three};
     use crate::world::Health;
 
     fn problems(w: &World, message: &str, is_observable: bool) -> Vec<String> {

@@ -118,8 +118,8 @@ fn failed_work(w: &World, shown: &[Warning]) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{healthy, reason_of, settled, three};
     use crate::reason::{BackupProblem, BackupTrouble};
+    use crate::rig::worlds::{healthy, reason_of, settled, three};
     use crate::world::Health;
 
     fn change(from: &Reason, to: &Reason) -> Option<Change> {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use etcd_charm_ports::etcd::Member;
 
+use crate::decide::advice::wording::voters;
 use crate::decide::server::new_peer_address;
-use crate::decide::wording::voters;
 use crate::reason::{OptionReason, Reason};
 use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::world::World;
@@ -78,7 +78,7 @@ mod tests {
 
     use super::*;
     use crate::decide::reports::diagnosis::Diagnosis;
-    use crate::decide::rig::worlds::{answer_ports, settled, three};
+    use crate::rig::worlds::{answer_ports, settled, three};
     use crate::world::Health;
     use crate::world::restart_safety::why_not_restart;
 

@@ -6,15 +6,17 @@ use etcd_charm_ports::etcd::{AlarmKind, Member, Permission};
 use etcd_charm_ports::juju::StatusKind;
 
 use super::warnings;
+use crate::decide::advice::symptoms;
+use crate::decide::advice::wording::{
+    list_of_sick, mute_without_quorum, paused_quorum, sick_members, trouble, voters, wrong_options,
+};
 use crate::decide::data::{deleted, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
 use crate::decide::members::{divergence, leaving, startup_check};
 use crate::decide::server::{addresses, defragmentation, fallback, new_peer_port, no_space, service, tuning};
+use crate::decide::trust::{access, ca_change, certificates};
 use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
-use crate::decide::wording::{
-    list_of_sick, mute_without_quorum, paused_quorum, sick_members, trouble, voters, wrong_options,
-};
-use crate::decide::{Next, Waiting, access, advice, ca_change, certificates, symptoms};
+use crate::decide::{Next, Waiting, advice};
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason};
 use crate::remedy::Remedy;
 use crate::world::naming::{called, name_and_address};
@@ -132,7 +134,7 @@ fn awaited_restart(w: &World) -> Option<Reason> {
 pub fn alarm_first(w: &World, reason: Reason) -> Reason {
     let reason = after_grave_trouble(w, reason);
     #[cfg(any(test, feature = "testing"))]
-    crate::decide::rig::check::advice::enforce(w, &reason.to_string());
+    crate::rig::check::advice::enforce(w, &reason.to_string());
     reason
 }
 
@@ -242,8 +244,8 @@ mod tests {
     use etcd_charm_ports::etcd::{Alarm, MemberId};
 
     use super::*;
-    use crate::decide::rig::worlds::{done, reason_of, settled, three};
     use crate::reason::{OptionReason, Short};
+    use crate::rig::worlds::{done, reason_of, settled, three};
     use crate::step::StepKind;
     use crate::world::Health;
 

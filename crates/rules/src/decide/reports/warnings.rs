@@ -2,13 +2,15 @@
 
 use etcd_charm_ports::etcd::{NEWEST_TESTED, quota_bytes};
 
-use super::{checkup, ignored_options, monitor, monitoring};
+use super::{checkup, ignored_options};
+use crate::decide::backups;
 use crate::decide::backups::notices;
-use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, storage};
 use crate::decide::members::{healing, paused};
 use crate::decide::server::{defragmentation, new_peer_address, no_space};
-use crate::decide::{access, backups, ca_schedule, certificates};
+use crate::decide::services::{monitor, monitoring};
+use crate::decide::trust::certificates::client_certificates;
+use crate::decide::trust::{access, ca_schedule, certificates};
 use crate::reason::Warning;
 use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
 use crate::world::{Etcd, Host, OwnServer, World};
@@ -212,7 +214,7 @@ pub(crate) fn certificates_need_a_look(host: &Host, now_s: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{set_lifetime, settled, three};
+    use crate::rig::worlds::{set_lifetime, settled, three};
     use crate::world::lifetimes::Role;
 
     #[test]

@@ -83,10 +83,10 @@ mod tests {
 
     use super::*;
     use crate::decide::reports::publication;
-    use crate::decide::rig::worlds::{consumer, done, member, ready, settled, status};
     use crate::decide::server::service;
     use crate::decide::{Next, next};
     use crate::relations::certificates::Request;
+    use crate::rig::worlds::{consumer, done, member, ready, settled, status};
     use crate::step::{Step, StepKind};
     use crate::world::{Addresses, ConfigFile, Membership, ServerCaReply};
 

@@ -95,7 +95,7 @@ pub fn on_request(w: &World) -> Result<(), String> {
         return Err(format!("{subject} is {state}"));
     }
     #[cfg(any(test, feature = "testing"))]
-    crate::decide::rig::check::enforce(w, &Next::Do(Step::Defragment));
+    crate::rig::check::enforce(w, &Next::Do(Step::Defragment));
     Ok(())
 }
 
@@ -216,8 +216,8 @@ mod tests {
 
     use super::*;
     use crate::decide::reports::publication::publication;
-    use crate::decide::rig::worlds::{answer_ports, free, member, settled, three};
     use crate::options::Calendar;
+    use crate::rig::worlds::{answer_ports, free, member, settled, three};
     use crate::world::{Health, OwnServer, Reading, RestartDue};
 
     /// The first member is the raft leader, and it is 03:33.

@@ -24,7 +24,8 @@ use etcd_charm_ports::etcd::{
 use etcd_charm_ports::paths::port_trust::MEMBER;
 
 use super::{addresses, blame, service};
-use crate::decide::{Next, advice, certificates};
+use crate::decide::trust::certificates;
+use crate::decide::{Next, advice};
 use crate::reason::{OptionReason, Reason};
 use crate::relations::port_trust::{Anchor, generation};
 use crate::relations::refusal::Refusal;

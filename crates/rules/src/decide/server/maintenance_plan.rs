@@ -62,7 +62,7 @@ mod tests {
     use etcd_charm_ports::etcd::{MemberId, PortAnswer};
 
     use super::*;
-    use crate::decide::rig::worlds::{answer_ports, fill_database, member, settled, three};
+    use crate::rig::worlds::{answer_ports, fill_database, member, settled, three};
     use crate::world::Health;
 
     fn order(w: &World) -> Vec<&str> {

@@ -65,7 +65,7 @@ mod tests {
     use etcd_charm_ports::etcd::tuning::METRICS_URLS;
 
     use super::*;
-    use crate::decide::rig::worlds::{converge_files, settled, three};
+    use crate::rig::worlds::{converge_files, settled, three};
 
     #[test]
     fn the_metrics_port_avoids_the_chosen_ports() {

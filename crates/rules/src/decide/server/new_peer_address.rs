@@ -65,8 +65,8 @@ mod tests {
     use super::*;
     use crate::decide::reports::diagnosis::Diagnosis;
     use crate::decide::reports::publication::publication;
-    use crate::decide::rig::worlds::{answer_ports, done, settled, three};
     use crate::decide::{Next, next};
+    use crate::rig::worlds::{answer_ports, done, settled, three};
     use crate::state::config_change::{ConfigChange, Outcome};
     use crate::step::Step;
     use crate::world::restart_safety::why_not_restart;

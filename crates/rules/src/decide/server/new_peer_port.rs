@@ -10,7 +10,7 @@ use etcd_charm_ports::etcd::{Member, PortAnswer, host_of, port_of};
 
 use super::ports;
 use crate::decide::advice;
-use crate::decide::wording::voters;
+use crate::decide::advice::wording::voters;
 use crate::reason::{OptionReason, PauseReason, Reason};
 use crate::remedy::{Remedy, advise};
 use crate::world::World;

@@ -8,7 +8,8 @@
 use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, PortAnswer, quota_bytes};
 
 use super::defragmentation::disk_limit_bytes;
-use crate::decide::{Next, wording};
+use crate::decide::Next;
+use crate::decide::advice::wording;
 use crate::reason::{HealthReason, Reason, StepReason, Warning};
 use crate::step::{Step, StepKind};
 use crate::world::limits::FILLING_PERCENT;

@@ -193,7 +193,7 @@ mod tests {
 
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{CLUSTER, done, member, settled};
+    use crate::rig::worlds::{CLUSTER, done, member, settled};
     use crate::world::{ConfigFile, Health, Membership, OwnServer, Peer, Related, RestartDue};
 
     /// Unit 0 of three, told to listen elsewhere.
@@ -218,7 +218,7 @@ mod tests {
 
     fn consumer(w: &mut World) {
         let published = [("connection_string".to_owned(), "https://10.0.0.1:2379".to_owned())].into();
-        w.related = vec![Related { published, ..crate::decide::rig::worlds::consumer("db:7") }];
+        w.related = vec![Related { published, ..crate::rig::worlds::consumer("db:7") }];
     }
 
     #[test]

@@ -12,10 +12,11 @@ use etcd_charm_ports::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 
 use super::ports::{self, Ports, peer_url};
 use super::{addresses, fallback, metrics, starting, tuning};
-use crate::decide::access::revocation;
+use crate::decide::advice::wording;
 use crate::decide::reports::link_faults;
+use crate::decide::trust::access::revocation;
 use crate::decide::versions::{outdated, v2_cleanup, version_skew};
-use crate::decide::{Next, Waiting, wording};
+use crate::decide::{Next, Waiting};
 use crate::event::Event;
 use crate::options::{EnableV2, INSECURE_PORT, Options};
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
@@ -319,7 +320,7 @@ mod tests {
 
     #[test]
     fn without_an_option_the_snapshot_count_is_etcds_own() {
-        let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(0, &crate::rig::worlds::three());
         let count = |w: &World| {
             own_file(w)
                 .and_then(|file| etcd_charm_ports::etcd::read_config(&file).ok())
@@ -338,7 +339,7 @@ mod tests {
     /// turned on automatically.
     #[test]
     fn the_old_store_is_served_only_if_it_is_in_use() {
-        let mut w = crate::decide::rig::worlds::settled(1, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(1, &crate::rig::worlds::three());
         let serves = |w: &World| serves_v2(w, w.options.as_ref().unwrap());
         assert!(!serves(&w));
         for (store, wanted) in
@@ -357,7 +358,7 @@ mod tests {
 
     #[test]
     fn the_old_store_is_not_served_beside_a_member_without_it() {
-        let mut w = crate::decide::rig::worlds::settled(1, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(1, &crate::rig::worlds::three());
         w.options.as_mut().unwrap().enable_v2 = EnableV2::On;
         let look = |w: &World| {
             let options = w.options.as_ref().unwrap();
@@ -372,7 +373,7 @@ mod tests {
 
     #[test]
     fn cipher_suites_for_another_key_are_reported_and_not_written() {
-        let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(0, &crate::rig::worlds::three());
         w.host.tls.credentials.as_mut().unwrap().server_certificate =
             include_str!("../../../../ports/src/tls/fixtures/ecdsa.crt").into();
         w.options.as_mut().unwrap().tls_cipher_suites = vec!["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256".into()];
@@ -386,7 +387,7 @@ mod tests {
 
     #[test]
     fn plain_http_waits_until_its_port_is_free() {
-        let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(0, &crate::rig::worlds::three());
         let options = w.options.as_mut().unwrap();
         (options.port, options.management_port, options.bind_with_insecure_http) = (2379, 2380, true);
         let listened = |w: &World, options: &Options| {
@@ -397,14 +398,14 @@ mod tests {
         // A consumer that has not received the new port yet.
         w.host.server.config = Some(ConfigFile::new(w.host.config_text().unwrap().replace(":2379", ":4001")));
         w.peers.units.values_mut().for_each(|peer| peer.record.client_url = None);
-        w.related = vec![crate::decide::rig::worlds::consumer("db:7")];
+        w.related = vec![crate::rig::worlds::consumer("db:7")];
         assert_eq!(listened(&w, &options), ["https://0.0.0.0:2379", "https://0.0.0.0:4001"]);
     }
 
     /// After a refresh a cluster without this listener gets it: each member restarts once.
     #[test]
     fn a_file_without_a_metrics_listener_is_replaced_with_a_restart() {
-        let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(0, &crate::rig::worlds::three());
         let before = w.host.config_text().unwrap().to_owned();
         assert!(before.contains("listen-metrics-urls: http://127.0.0.1:2381"), "{before}");
         let without = before.lines().filter(|line| !line.starts_with("listen-metrics-urls"));
@@ -415,7 +416,7 @@ mod tests {
 
     #[test]
     fn a_member_starts_with_its_previous_file_if_the_new_one_cannot_be_written() {
-        let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(0, &crate::rig::worlds::three());
         (w.host.server.service, w.etcd.own_server) = (crate::world::Service::Stopped, OwnServer::Down);
         w.options.as_mut().unwrap().debug = true;
         assert!(matches!(start(&w), Next::Do(Step::WriteConfig { .. })));
@@ -429,10 +430,10 @@ mod tests {
     #[test]
     fn a_member_that_keeps_others_from_restarting_is_named() {
         use crate::world::Health;
-        let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(0, &crate::rig::worlds::three());
         w.host.server.restart_due = Some(RestartDue::default());
         w.attempts.failed.insert(StepKind::RestartService, "waiting for etcd/1 to finish".into());
-        let told = |w: &World| crate::decide::rig::worlds::done(apply_config(w).unwrap()).to_string();
+        let told = |w: &World| crate::rig::worlds::done(apply_config(w).unwrap()).to_string();
         assert_eq!(told(&w), "waiting Waiting to restart etcd: waiting for etcd/1 to finish");
         w.etcd.health.insert(etcd_charm_ports::etcd::MemberId(102), Health::Unhealthy("unreachable".into()));
         assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd/2 (10.0.0.3) unreachable"));
@@ -440,16 +441,16 @@ mod tests {
 
     #[test]
     fn a_quota_that_would_stop_all_writes_changes_nothing() {
-        let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(0, &crate::rig::worlds::three());
         w.options.as_mut().unwrap().quota_backend_bytes = 8192;
         let told = "blocked quota_backend_bytes: 8192 bytes are too few for any database; etcd keeps the old \
             value, 0; the value is in bytes, so for 8 GiB set 8589934592";
-        assert_eq!(crate::decide::rig::worlds::done(crate::decide::next(&w)).to_string(), told);
+        assert_eq!(crate::rig::worlds::done(crate::decide::next(&w)).to_string(), told);
     }
 
     #[test]
     fn an_etcd_that_cannot_exclude_tls_1_2_says_so() {
-        let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+        let mut w = crate::rig::worlds::settled(0, &crate::rig::worlds::three());
         w.options.as_mut().unwrap().tls_min_version = Some("TLS1.3".to_owned());
         assert!(w.host.config_text().unwrap().contains("cipher-suites"));
         assert_eq!(apply_config(&w), None, "its file is as strict as this version allows");

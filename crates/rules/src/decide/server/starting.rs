@@ -91,7 +91,7 @@ pub(crate) fn wait(w: &World, says: &str) -> Next {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, settled, three};
+    use crate::rig::worlds::{done, settled, three};
     use crate::world::{ConfigFile, Data, Lifetime, Membership, OwnServer};
 
     const SEE: &str = "see juju exec --unit etcd/0 -- journalctl -u snap.etcd.etcd -n 50";

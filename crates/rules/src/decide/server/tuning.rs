@@ -88,9 +88,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::decide::rig::worlds::{converge_files, done, settled, three};
     use crate::decide::versions::version_skew;
     use crate::decide::{Next, next};
+    use crate::rig::worlds::{converge_files, done, settled, three};
     use crate::step::Step;
     use crate::world::Reading;
 

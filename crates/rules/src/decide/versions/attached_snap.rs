@@ -5,7 +5,8 @@ use etcd_charm_ports::etcd::{Minor, Version};
 
 use super::goal::{refused_snap, wanted_snap};
 use super::{v2_cleanup, version_skew};
-use crate::decide::{Next, wording};
+use crate::decide::Next;
+use crate::decide::advice::wording;
 use crate::reason::{Reason, VersionReason};
 use crate::remedy::Remedy;
 use crate::step::{Step, StepKind};
@@ -53,7 +54,7 @@ pub(crate) fn snap_blocker(w: &World) -> Option<Reason> {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, settled, three};
+    use crate::rig::worlds::{done, settled, three};
     use crate::state::upgrade::RefusedUpgrade;
     use crate::world::{Data, Membership, OwnServer, Peer, Service};
 

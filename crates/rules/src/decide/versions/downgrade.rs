@@ -70,9 +70,9 @@ mod tests {
     use etcd_charm_ports::host::Installed;
 
     use super::*;
-    use crate::decide::rig::worlds::{converge_files, done, settled, three};
     use crate::decide::{Next, next};
     use crate::options::WantedChannel;
+    use crate::rig::worlds::{converge_files, done, settled, three};
     use crate::state::installation::Installation;
     use crate::step::Step;
     use crate::world::{Membership, OwnServer, Reading};

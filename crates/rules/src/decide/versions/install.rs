@@ -9,7 +9,8 @@
 use etcd_charm_ports::etcd::is_own_config;
 
 use super::{attached_snap, release, version_skew};
-use crate::decide::{Next, Waiting, wording};
+use crate::decide::advice::wording;
+use crate::decide::{Next, Waiting};
 use crate::options::{OptionError, Options};
 use crate::reason::{Reason, StartReason};
 use crate::step::{Step, StepKind};
@@ -116,7 +117,7 @@ fn install(w: &World) -> Next {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, first_hook, reason_of, settled, three};
+    use crate::rig::worlds::{done, first_hook, reason_of, settled, three};
     use crate::state::snapd_options::Hold;
     use crate::world::{ConfigFile, OwnServer, Service};
 

@@ -37,7 +37,7 @@ mod tests {
     use etcd_charm_ports::host::InactiveRevision;
 
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
+    use crate::rig::worlds::{settled, three};
     use crate::world::Reading;
 
     #[test]

@@ -12,7 +12,7 @@ use etcd_charm_ports::paths::DATA;
 
 use super::{attached_snap, goal, install, upgrade, version_skew};
 use crate::decide::Next;
-use crate::decide::wording::wrong_options;
+use crate::decide::advice::wording::wrong_options;
 use crate::reason::{Reason, VersionReason};
 use crate::step::Step;
 use crate::world::versions::most_outdated;

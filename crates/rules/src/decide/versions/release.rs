@@ -10,8 +10,9 @@ use etcd_charm_ports::paths::{self, RELEASE};
 
 use super::goal::{other_release, other_version, ready_release, refused_release, why_snap_stays};
 use super::{v2_cleanup, version_skew};
+use crate::decide::Next;
+use crate::decide::advice::wording;
 use crate::decide::server::service;
-use crate::decide::{Next, wording};
 use crate::options::{Options, WantedRelease};
 use crate::reason::{Reason, StartReason, VersionReason};
 use crate::relations::refusal::Refusal;
@@ -209,8 +210,8 @@ mod tests {
 
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{converge_files, done, member, settled};
     use crate::options::{SnapdRefresh, WantedChannel};
+    use crate::rig::worlds::{converge_files, done, member, settled};
     use crate::state::installation::InstallationName;
     use crate::state::upgrade::RefusedUpgrade;
     use crate::world::{Membership, OwnServer, Reading};
@@ -480,9 +481,7 @@ mod tests {
 
     #[test]
     fn no_release_is_installed_beside_the_debian_package() {
-        for mut w in
-            [wants(OTHER, &[]), settled(0, &[member(0, false)]), crate::decide::rig::worlds::first_hook(0)]
-        {
+        for mut w in [wants(OTHER, &[]), settled(0, &[member(0, false)]), crate::rig::worlds::first_hook(0)] {
             w.host.software.package = true;
             use crate::reason::StartReason::{DebianPackage, StrayPackage};
             let answer = next(&w);

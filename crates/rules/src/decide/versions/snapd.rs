@@ -119,7 +119,7 @@ mod tests {
 
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{first_hook, member, settled};
+    use crate::rig::worlds::{first_hook, member, settled};
     use crate::world::Leadership;
 
     fn options_of(values: serde_json::Value) -> Options {

@@ -21,8 +21,8 @@ use super::goal::{
 };
 use super::{v2_cleanup, version_skew};
 use crate::decide::Next;
+use crate::decide::advice::wording::{awaited_turn, given_up};
 use crate::decide::data::ownership;
-use crate::decide::wording::{awaited_turn, given_up};
 use crate::reason::{Obstacle, Reason, StartReason, VersionReason};
 use crate::remedy::Remedy;
 use crate::step::{Step, StepKind};
@@ -224,8 +224,8 @@ fn whose_turn<'a>(w: &'a World, target: &Target<'_>) -> Option<&'a UnitName> {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, ready, settled, three};
     use crate::options::WantedChannel;
+    use crate::rig::worlds::{done, ready, settled, three};
     use crate::state::installation::Installation;
     use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
     use crate::world::{Membership, V2Store};

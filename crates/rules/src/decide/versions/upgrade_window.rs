@@ -50,8 +50,8 @@ mod tests {
     use etcd_charm_ports::host::Installed;
 
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
     use crate::options::Calendar;
+    use crate::rig::worlds::{settled, three};
     use crate::state::store_check::StoreCheck;
     use crate::world::{Health, Leadership, Reading};
 

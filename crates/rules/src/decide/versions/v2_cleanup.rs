@@ -147,8 +147,8 @@ mod tests {
 
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{converge_files, done, member, settled, three, unstarted};
     use crate::options::WantedChannel;
+    use crate::rig::worlds::{converge_files, done, member, settled, three, unstarted};
     use crate::world::{Membership, RestartDue, TrackedChannel};
 
     /// etcd/1 of three on 3.5.30 that are about to be upgraded to 3.6, all prepared.

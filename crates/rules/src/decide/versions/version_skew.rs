@@ -161,10 +161,10 @@ mod tests {
 
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, member, peer_of, ready, settled, three, unstarted};
     use crate::decide::versions::v2_cleanup::why_not_yet;
     use crate::options::WantedChannel;
     use crate::reason::VersionReason;
+    use crate::rig::worlds::{done, member, peer_of, ready, settled, three, unstarted};
     use crate::step::StepKind;
     use crate::world::versions::{is_first_on, why_not_adopted};
     use crate::world::{ConfigFile, Health, Membership};
@@ -312,7 +312,7 @@ mod tests {
     fn newcomer(installed: &str, theirs: &str, channel: &str) -> World {
         let mut w = ready(3);
         install(&mut w, installed);
-        w.peers.cluster.cluster = Some(crate::decide::rig::worlds::CLUSTER);
+        w.peers.cluster.cluster = Some(crate::rig::worlds::CLUSTER);
         w.etcd.membership = Membership::Confirmed(three());
         for number in 0..3 {
             let unit = format!("etcd/{number}");

@@ -5,10 +5,10 @@ use strum::IntoEnumIterator as _;
 
 use super::{Frame, Short};
 use crate::decide::next;
-use crate::decide::rig::worlds::{reason_of, settled, three};
 use crate::options::{Options, short_form};
 use crate::reason::page::{FieldValue, Row, example};
 use crate::reason::*;
+use crate::rig::worlds::{reason_of, settled, three};
 
 const APPLICATION: &str = "etcd-for-kubernetes-production";
 const LONG_ERROR: &str = "rpc error: code = DeadlineExceeded desc = latest balancer error: last connection error: \

@@ -6,12 +6,12 @@ use super::*;
 use crate::decide::backups::other_units;
 use crate::decide::backups::tests::related;
 use crate::decide::reports::warnings;
-use crate::decide::rig::worlds::{converge_files, settled, three, written};
 use crate::decide::{backups, look_again_s, next, steady};
 use crate::event::{Event, LeavingHook};
 use crate::options::Options;
 use crate::reason::BackupProblem;
 use crate::relations::cluster::BackupsBegan;
+use crate::rig::worlds::{converge_files, settled, three, written};
 use crate::world::backups::{BackupReport, Figures, Location};
 use crate::world::{Membership, Related};
 

@@ -4,7 +4,7 @@ use etcd_charm_ports::etcd::ClusterId;
 
 use super::*;
 use crate::decide::backups::built_in::tests::new_cluster;
-use crate::decide::rig::worlds::three;
+use crate::rig::worlds::three;
 
 fn point(revision: i64, at_s: u64) -> StorePoint {
     StorePoint { revision, at_ms: at_s * 1000, cluster: ClusterId(7), era: 0 }

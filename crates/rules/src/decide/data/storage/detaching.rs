@@ -7,9 +7,10 @@
 use etcd_charm_ports::paths::{self, DATA};
 
 use super::data::{aside, is_set_up, move_to};
+use crate::decide::advice::wording;
 use crate::decide::data::ownership;
 use crate::decide::server::starting;
-use crate::decide::{Next, Waiting, wording};
+use crate::decide::{Next, Waiting};
 use crate::event::{Event, LeavingHook};
 use crate::reason::{AGAIN, DataReason, Reason};
 use crate::step::{Step, StepKind};

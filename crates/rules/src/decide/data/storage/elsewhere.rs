@@ -111,8 +111,8 @@ mod tests {
     use etcd_charm_ports::paths;
 
     use super::*;
-    use crate::decide::rig::worlds::{converge_files, done, free, settled, three};
     use crate::decide::{Next, next};
+    use crate::rig::worlds::{converge_files, done, free, settled, three};
     use crate::step::Step;
     use crate::world::{ConfigFile, OwnServer, Place};
 

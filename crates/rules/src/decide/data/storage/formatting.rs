@@ -26,8 +26,8 @@ pub(super) fn is_free(w: &World, id: &str, content: &Content) -> bool {
 mod tests {
     use super::super::tests::attach;
     use super::*;
-    use crate::decide::rig::worlds::{done, ready, settled, three};
     use crate::decide::{Next, next};
+    use crate::rig::worlds::{done, ready, settled, three};
     use crate::step::Step;
 
     #[test]

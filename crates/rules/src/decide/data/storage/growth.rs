@@ -37,8 +37,8 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
 mod tests {
     use super::super::tests::{gets_data_of_another, settled_there};
     use super::*;
-    use crate::decide::rig::worlds::done;
     use crate::decide::{self, steady};
+    use crate::rig::worlds::done;
     use crate::world::{OwnServer, Service};
 
     fn grows(w: &World) -> bool {

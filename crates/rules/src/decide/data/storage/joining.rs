@@ -16,7 +16,7 @@ pub(crate) fn why_no_room_to_join(w: &World) -> Option<Next> {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, free, settled, three};
+    use crate::rig::worlds::{done, free, settled, three};
     use crate::step::Step;
     use crate::world::{Data, Membership, OwnServer, Place, Reading, Service};
 

@@ -6,9 +6,9 @@ use etcd_charm_ports::juju::StatusKind;
 use etcd_charm_ports::paths;
 
 use super::*;
-use crate::decide::rig::worlds::{CLUSTER, converge_files, done, member, ready, settled, three};
 use crate::decide::{Next, next};
 use crate::reason::AGAIN;
+use crate::rig::worlds::{CLUSTER, converge_files, done, member, ready, settled, three};
 use crate::step::StepKind;
 use crate::world::{Leadership, Mounted, OwnServer, Place, RestartDue, SetAside, Volume};
 

@@ -3,7 +3,7 @@
 use etcd_charm_ports::etcd::{Alarm, LogEnd, MemberId, MemberStatus, Roster};
 
 use super::*;
-use crate::decide::rig::worlds::{CLUSTER, member, settled, status, three};
+use crate::rig::worlds::{CLUSTER, member, settled, status, three};
 use crate::state::recovery::{Phase, Recovery};
 use crate::world::{Membership, OwnServer, Reading};
 

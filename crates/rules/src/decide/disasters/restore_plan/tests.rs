@@ -4,7 +4,7 @@ use etcd_charm_ports::etcd::{Alarm, Identity, Member, MemberId};
 use etcd_charm_ports::host::Installed;
 
 use super::*;
-use crate::decide::rig::worlds::{CLUSTER, member, settled, three};
+use crate::rig::worlds::{CLUSTER, member, settled, three};
 use crate::state::installation::Installation;
 use crate::state::upgrade::PendingUpgrade;
 use crate::world::{Health, Leadership, Membership, OwnServer, Reading};

@@ -4,7 +4,7 @@ use etcd_charm_ports::etcd::{Alarm, AlarmKind, ClusterId, Hash};
 
 use super::*;
 use crate::decide::next;
-use crate::decide::rig::worlds::{CLUSTER, done, member, settled, three};
+use crate::rig::worlds::{CLUSTER, done, member, settled, three};
 use crate::world::comparison::{Answer, Contents, Record};
 use crate::world::restart_safety::why_not_restart;
 use crate::world::{Health, OwnServer, Reading};

@@ -6,8 +6,8 @@ use etcd_charm_ports::etcd::{Alarm, AlarmKind, Identity};
 
 use super::*;
 use crate::decide::reports::status::alarm_first;
-use crate::decide::rig::worlds::*;
 use crate::decide::{next, why_hook_fails};
+use crate::rig::worlds::*;
 use crate::state::installation::Installation;
 use crate::state::recovery::Phase;
 use crate::world::{Health, Place, Reading};

@@ -5,9 +5,9 @@ use etcd_charm_ports::etcd::{Member, PortAnswer};
 use super::*;
 use crate::decide::disasters::{recovery_plan, restore_plan};
 use crate::decide::reports::status::alarm_first;
-use crate::decide::rig::worlds::{answer_ports, done, free, member, settled, three};
 use crate::decide::{next, why_hook_fails};
 use crate::event::{Event, LeavingHook};
+use crate::rig::worlds::{answer_ports, done, free, member, settled, three};
 use crate::step::Removal;
 use crate::world::{Health, Heard, Leadership, Membership, OwnServer, RestartDue};
 

@@ -4,10 +4,10 @@ use etcd_charm_ports::etcd::{ClusterId, Identity, LogEnd, MemberId, Roster};
 use etcd_charm_ports::juju::UnitName;
 
 use crate::decide::reports::publication::publication;
-use crate::decide::rig::worlds::*;
 use crate::decide::{Next, next};
 use crate::event::Event;
 use crate::relations::cluster::UnitRecord;
+use crate::rig::worlds::*;
 use crate::step::Step;
 use crate::world::history::{why_doubted, why_set_back};
 use crate::world::{Data, Health, Leadership, Membership, OwnServer, Reading, Service, SetAside, World};

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use etcd_charm_ports::etcd::{self, AlarmKind, Channel, Member};
 
 use super::{Finding, Measured};
+use crate::decide::advice::wording;
 use crate::decide::members::divergence;
 use crate::decide::reports::{link_faults, status};
-use crate::decide::wording;
 use crate::options::{WantedChannel, WantedRelease};
 use crate::remedy::{Remedy, joined};
 use crate::world::World;

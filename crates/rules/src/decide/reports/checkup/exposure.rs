@@ -1,9 +1,9 @@
 //! The checks of who gets in, and of who watches.
 
 use super::Finding;
-use crate::decide::access::{expiry, listing};
-use crate::decide::certificates;
 use crate::decide::reports::diagnosis::with_remedy;
+use crate::decide::trust::access::{expiry, listing};
+use crate::decide::trust::certificates;
 use crate::relations::Endpoint;
 use crate::remedy::joined;
 use crate::world::World;

@@ -6,11 +6,9 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::decide::Next;
-use crate::decide::rig::worlds::{
-    consumer, converge_files, free, member, ready, set_lifetime, settled, three,
-};
 use crate::options::{Calendar, Options};
 use crate::relations::port_trust::{Anchor, Trust};
+use crate::rig::worlds::{consumer, converge_files, free, member, ready, set_lifetime, settled, three};
 use crate::state::healed::Healed;
 use crate::step::Step;
 use crate::world::backups::{BackupReport, BackupService, Figures, PrivateKeys};

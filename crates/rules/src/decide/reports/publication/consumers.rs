@@ -11,10 +11,11 @@ use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::tls;
 
 use super::{oldest_version, peer_urls};
-use crate::decide::access::{handed, requests};
 use crate::decide::backups;
-use crate::decide::certificates::ca_rotation;
-use crate::decide::reports::{collector, monitoring, nagios_checks};
+use crate::decide::reports::collector;
+use crate::decide::services::{monitoring, nagios_checks};
+use crate::decide::trust::access::{handed, requests};
+use crate::decide::trust::certificates::ca_rotation;
 use crate::relations::certificates::Pair;
 use crate::relations::db::{self, ClientData};
 use crate::relations::object_storage::StoreKind;

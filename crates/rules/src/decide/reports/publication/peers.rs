@@ -5,14 +5,15 @@ use etcd_charm_ports::juju::RelationId;
 
 use super::consumers::reached_at;
 use super::{client_url, peer_urls};
-use crate::decide::access::port_trust;
 use crate::decide::backups;
-use crate::decide::certificates::{ca_rotation, server_ca_progress};
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring, revision};
 use crate::decide::members::{healing, leaving};
-use crate::decide::reports::{application_status, monitor};
+use crate::decide::reports::application_status;
 use crate::decide::server::{defragmentation, fallback, new_peer_address, new_peer_port, no_space, ports};
+use crate::decide::services::monitor;
+use crate::decide::trust::access::port_trust;
+use crate::decide::trust::certificates::{ca_rotation, server_ca_progress};
 use crate::decide::versions::{release, upgrade_window, v2_cleanup};
 use crate::relations::authority::REQUEST;
 use crate::relations::cluster::{ClusterRecord, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};

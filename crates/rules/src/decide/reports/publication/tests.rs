@@ -5,12 +5,12 @@ use etcd_charm_ports::tls::{self, Authority, Validity};
 
 use super::peers::slow_restart;
 use super::{own_inquiry, publication};
-use crate::decide::rig::worlds::*;
 use crate::relations::Changes;
 use crate::relations::authority::OwnRequest;
 use crate::relations::certificates::Request;
 use crate::relations::cluster::SLOW_RESTART;
 use crate::relations::csr::CsrReplies;
+use crate::rig::worlds::*;
 use crate::step::StepKind;
 use crate::world::*;
 

@@ -4,7 +4,7 @@ use etcd_charm_ports::paths::port_trust::REVOKED;
 
 use super::*;
 use crate::decide::next;
-use crate::decide::rig::worlds::{done, settled, three};
+use crate::rig::worlds::{done, settled, three};
 use crate::world::changes::begun_by;
 use crate::world::{ConfigFile, Data, OwnServer, RestartDue};
 

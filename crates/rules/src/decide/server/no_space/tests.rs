@@ -5,9 +5,9 @@ use etcd_charm_ports::etcd::Alarm;
 use super::*;
 use crate::decide::reports::diagnosis::Diagnosis;
 use crate::decide::reports::publication::publication;
-use crate::decide::rig::check::verdict;
-use crate::decide::rig::worlds::{answer_ports, done, fill_database, settled, three};
 use crate::relations::cluster::UnitRecord;
+use crate::rig::check::verdict;
+use crate::rig::worlds::{answer_ports, done, fill_database, settled, three};
 use crate::world::{Health, Membership, Reading};
 
 /// The default quota is 2048 MiB, and unit 0 has the raft leader.

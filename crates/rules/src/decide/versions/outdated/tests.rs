@@ -4,10 +4,10 @@ use super::*;
 use crate::decide::disasters::{recovery_plan, restore_plan};
 use crate::decide::next;
 use crate::decide::reports::publication::publication;
-use crate::decide::rig::worlds::{consumer, done, ready, settled, three};
 use crate::event::Event;
 use crate::options::WantedChannel;
 use crate::relations::certificates::Request;
+use crate::rig::worlds::{consumer, done, ready, settled, three};
 use crate::step::Removal;
 use crate::world::{ConfigFile, Data, Leadership, Membership, OwnServer, Reading, Service};
 

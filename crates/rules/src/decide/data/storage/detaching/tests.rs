@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use super::super::tests::{detaching, gets_data_of_another, mount, owner, settled_there, told};
 use super::*;
-use crate::decide::rig::worlds::{converge_files, member, reason_of, settled, three};
 use crate::decide::{next, why_hook_fails};
+use crate::rig::worlds::{converge_files, member, reason_of, settled, three};
 use crate::world::{Leadership, Membership, Place, Volume};
 
 fn fails(w: &World) -> Option<String> {
