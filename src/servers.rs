@@ -29,7 +29,7 @@ impl Servers {
     pub fn published(juju: &JujuFacts, host: &Host) -> Servers {
         let (cluster, followed) = (juju.peers.agreed_cluster(host), followed(&juju.peers, host));
         let port = juju.options.as_ref().map_or(2379, |options| options.port);
-        // Units of the earlier charm publish only an address: no client URL, and no cluster.
+        // Units of the Python charm publish only an address: no client URL, and no cluster.
         let url = |peer: &Peer| {
             let bare = peer.record.address.as_ref().map(|address| format!("https://{address}:{port}"));
             peer.record.client_url.clone().or(bare)

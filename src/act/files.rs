@@ -88,7 +88,7 @@ pub(super) async fn write_checks(texts: &BTreeMap<String, String>, remove: &[Str
         .context("cannot remove the marker file for the monitoring agent's restart")
 }
 
-/// Removes what the earlier charm has left behind and something else has replaced. systemd reloads its units,
+/// Removes what the Python charm has left behind and something else has replaced. systemd reloads its units,
 /// since some of the files may be drop-ins or mounts.
 pub(super) async fn remove_leftovers(leftovers: &[Leftover]) -> Result<()> {
     let kicker = host::Service::new("cdk-service-kicker");

@@ -287,7 +287,7 @@ mod tests {
         assert!(error.to_string().starts_with("neither "), "{error}");
     }
 
-    /// The earlier charm let it listen on a single address, and without a quorum it has not been restarted
+    /// The Python charm let it listen on a single address, and without a quorum it has not been restarted
     /// since.
     #[test]
     fn a_server_that_runs_alone_is_reached_where_it_listens() {

@@ -1,5 +1,5 @@
 //! `cis-benchmark`: CIS's checks of etcd, on this unit's running member. Its parameters and result keys are those of
-//! the earlier charm, which downloads and runs kube-bench.
+//! the Python charm, which downloads and runs kube-bench.
 
 use std::os::unix::fs::MetadataExt as _;
 

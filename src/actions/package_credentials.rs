@@ -22,7 +22,7 @@ use super::clients;
 use super::cluster::{NO_CERTIFICATES, why_silent};
 use super::report::{Report, Results, hand_out};
 
-/// The earlier charm's path: `juju scp etcd/0:etcd_credentials.tar.gz .` finds it.
+/// The Python charm's path: `juju scp etcd/0:etcd_credentials.tar.gz .` finds it.
 const ARCHIVE: &str = "/home/ubuntu/etcd_credentials.tar.gz";
 /// The path that older instructions copy. It is only a link, so that removing [`ARCHIVE`] leaves no key.
 const OLD_NAME: &str = "/home/ubuntu/etcd_client_credentials.tar.gz";
@@ -100,7 +100,7 @@ async fn package(world: &World, given: &Parameters, tools: &Tools) -> Result<Rep
         ("client.crt", &pair.certificate),
         ("ca.crt", &credentials.ca),
         ("README.txt", &readme),
-        // The earlier charm's archive has this folder. Scripts rely on either place.
+        // The Python charm's archive has this folder. Scripts rely on either place.
         ("etcd_credentials/client.key", &pair.key),
         ("etcd_credentials/client.crt", &pair.certificate),
         ("etcd_credentials/ca.crt", &credentials.ca),

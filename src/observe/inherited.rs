@@ -1,4 +1,4 @@
-//! The earlier charm's leftovers, recognized by their content, and other people's systemd units that start
+//! The Python charm's leftovers, recognized by their content, and other people's systemd units that start
 //! etcd, recognized by what they do. Anything unreadable is not that charm's.
 
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use etcd_charm_ports::tls::Bundle;
 use etcd_charm_rules::world::{Inherited, Leftover, LeftoverKind};
 
 const UNITS: &str = "etc/systemd/system";
-/// The earlier charm's service that restarts etcd, and its program.
+/// The Python charm's service that restarts etcd, and its program.
 const KICKER: &str = "etc/systemd/system/cdk-service-kicker.service";
 const KICKER_PROGRAM: &str = "usr/bin/cdk-service-kicker";
 /// The plugin is removed last: it shows who owns the list.

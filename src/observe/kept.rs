@@ -16,7 +16,7 @@ use etcd_charm_rules::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
 const UNFINISHED: [&str; 3] = [SCRATCH_DIR, paths::PARTIAL_COPY, "defrag.new"];
 
 /// Anything unreadable is not reported: nothing depends on it. `place`: the data in use, which is not a copy
-/// even if an earlier charm has named it like one.
+/// even if the Python charm has named it like one.
 pub(super) fn kept(place: &Place) -> Kept {
     let near = device(Path::new(state::HOME));
     let kept = state::kept();

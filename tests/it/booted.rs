@@ -105,7 +105,7 @@ mod full {
         assert_eq!(model.shell(unit, &format!("rm {data}link; stat -c %U /srv/other")).trim(), "nobody");
     }
 
-    /// The charm creates the service of a release, and so has to confine it. Units of an earlier charm are
+    /// The charm creates the service of a release, and so has to confine it. Units of an earlier version are
     /// confined later, one at a time.
     #[test]
     fn a_confined_release_can_do_all_its_work() {
@@ -131,7 +131,7 @@ mod full {
         set(&model, &other);
         model.settle(2);
 
-        // As an earlier charm left it.
+        // As the Python charm left it.
         let before = "unit=/etc/systemd/system/etcd-release.service; sed -i '/^UMask/,/^SystemCallErrorNumber/d' $unit; \
                   systemctl daemon-reload; systemctl restart etcd-release; grep -c Protect $unit || true";
         for unit in model.units("etcd") {

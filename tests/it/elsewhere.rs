@@ -1,4 +1,4 @@
-//! Data that an operator or an earlier charm has put somewhere other than this charm's usual place.
+//! Data that an operator or the Python charm has put somewhere other than this charm's usual place.
 
 use crate::sim::{Active, Model, Writer, wait_until};
 use crate::{OLD, PRESENT, taking_over};

@@ -120,7 +120,7 @@ fn the_package_becomes_the_snap(kind: Kind) {
     model.assert_no_hook_failed();
 }
 
-/// As an earlier charm left it: the package with the related authority's certificates, from this unit's
+/// As the Python charm left it: the package with the related authority's certificates, from this unit's
 /// relation.
 const WITH_TLS: &str = r#"
 set -e

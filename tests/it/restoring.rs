@@ -205,7 +205,7 @@ pub fn v2_key(model: &Model, unit: &str, what: &str) -> String {
     model.shell(unit, &command)
 }
 
-/// The archive is one from `etcdctl backup`, like the earlier charm's.
+/// The archive is one from `etcdctl backup`, like the Python charm's.
 fn a_backup_of_v2_keys_comes_back(kind: Kind) {
     let home = tempfile::tempdir().unwrap();
     let model = Model::with_cluster(kind, 1);

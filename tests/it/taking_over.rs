@@ -229,7 +229,7 @@ fn assert_taken(model: &Model, unit: &str, kind: Kind) {
     assert_nothing_is_left(model, unit);
 }
 
-/// What the earlier charm left and nobody needs any more is gone. A manually stopped server stays stopped,
+/// What the Python charm left and nobody needs any more is gone. A manually stopped server stays stopped,
 /// although that charm's service checked every second.
 fn assert_nothing_is_left(model: &Model, unit: &str) {
     let left = "ls -d /usr/bin/cdk-service-kicker /etc/systemd/system/cdk-service-kicker.service \

@@ -42,14 +42,14 @@ pub struct Manifest {
     pub etcd_version: String,
     /// The public keys to which the backup is encrypted.
     pub recipients: Vec<String>,
-    /// The state of etcd's users and roles in the snapshot; earlier charms did not record it.
+    /// The state of etcd's users and roles in the snapshot; earlier releases did not record it.
     pub users: Option<UsersVersion>,
-    /// The result of [`Manifest::checksum`] when the manifest was written; earlier charms did not record it.
+    /// The result of [`Manifest::checksum`] when the manifest was written; earlier releases did not record it.
     pub manifest_crc32c: Option<u32>,
     /// The delayed retention that an operator has applied by requesting this backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_retention: Option<Retention>,
-    /// The member whose snapshot this is; earlier charms did not record it.
+    /// The member whose snapshot this is; earlier releases did not record it.
     pub supplier: Option<Supplier>,
 }
 

@@ -35,7 +35,7 @@ use crate::progress::Progress;
 
 pub use v2::{V2Source, etcdctl_backup, save_v2};
 
-/// The snapshot's name in the archive. The leading `./` is how the earlier charm's restore distinguishes an
+/// The snapshot's name in the archive. The leading `./` is how the Python charm's restore distinguishes an
 /// archive of v3 keys from one of v2 keys.
 const ENTRY: &str = "./db";
 /// Name of the unfinished file. It is always the same, so that the next run removes what a killed one left

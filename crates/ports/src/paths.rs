@@ -1,6 +1,6 @@
 //! Where things are on a unit. Nothing here depends on anything else.
 
-/// Where the charm keeps etcd's files, as the earlier charm did.
+/// Where the charm keeps etcd's files, as the Python charm did.
 pub const COMMON: &str = "/var/snap/etcd/common";
 /// The files there for etcd's two ports.
 pub mod port_trust {
@@ -25,7 +25,7 @@ pub const PARTIAL_COPY: &str = ".member.partial";
 /// Name of the authority's files in the host's trust store.
 pub const TRUSTED_AS: &str = "etcd-charm";
 
-/// Where storage is mounted (kept from the earlier charm).
+/// Where storage is mounted (kept from the Python charm).
 pub const STORAGE: &str = "/media/etcd";
 /// etcd's data directory on it.
 pub const STORAGE_DATA: &str = "/media/etcd/data";

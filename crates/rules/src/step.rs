@@ -185,7 +185,7 @@ pub enum Step {
     /// Move copies of earlier data out of the directory that snapd copies at every refresh.
     #[display("Moving old data out of the directory that snapd copies: {}", _0.join(", "))]
     PutAway(Vec<String>),
-    /// Remove what the earlier charm has left on this machine.
+    /// Remove what the Python charm has left on this machine.
     #[display("Removing the Python charm's {}", Leftover::paths(_0))]
     RemoveLeftovers(Vec<Leftover>),
     /// Grow the mounted file system to the size of this device, which has been enlarged.

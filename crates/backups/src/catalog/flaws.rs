@@ -134,7 +134,7 @@ fn lost_beginning(histories: &[History<'_>], first: Full, start: Timestamp) -> O
 pub(crate) fn evident(source: &Source) -> Vec<Flaw> {
     let histories = history::all(source);
     let mut flaws = since(&histories, None, Timestamp::ZERO);
-    // Earlier charms did not mark what had expired, but they too deleted the log from its beginning.
+    // Earlier releases did not mark what had expired, but they too deleted the log from its beginning.
     if source.expiries.is_empty() {
         let first = histories.iter().flat_map(History::segments).map(|segment| segment.last.revision).min();
         flaws.retain(|flaw| flaw.kind != FlawKind::Hole || first.is_some_and(|first| first < flaw.until));

@@ -34,7 +34,7 @@ pub struct V2Source {
 
 /// Saves a running member's v2 store as `etcd-snapshot-YYYY-MM-DD-HH.MM.SS.tar.gz` (UTC) in `directory`,
 /// which must exist, as private as [`save`](super::save) makes it. The archive contains `member/snap` and
-/// `member/wal`, like the earlier charm's: a data directory to be started with `force-new-cluster`. Its v3
+/// `member/wal`, like the Python charm's: a data directory to be started with `force-new-cluster`. Its v3
 /// part is empty. A failure leaves nothing behind. `now_s`: Unix time.
 pub async fn save_v2(source: &V2Source, directory: &Path, now_s: u64) -> Result<Saved<()>> {
     let partial = Partial(directory.join(PARTIAL));

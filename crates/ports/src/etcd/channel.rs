@@ -57,7 +57,7 @@ pub enum ChannelError {
 
 impl Channel {
     /// What is installed on a machine without etcd if nobody has chosen a channel: the same as under the
-    /// earlier charm.
+    /// Python charm.
     pub fn first_install() -> Channel {
         Channel::stable(Minor { major: 3, minor: 4 })
     }

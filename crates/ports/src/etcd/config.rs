@@ -314,7 +314,7 @@ pub fn quota_bytes(set: i64) -> u64 {
     u64::try_from(set).ok().filter(|quota| *quota > 0).unwrap_or(DEFAULT_QUOTA_BYTES)
 }
 
-/// Reads a configuration file, including the earlier charm's.
+/// Reads a configuration file, including the Python charm's.
 pub fn read_config(text: &str) -> Result<OnDisk, ConfigError> {
     let read =
         yaml::from_str::<Option<OnDisk>>(text).or_else(|error| read_last_of_each_key(text).or(Err(error)));

@@ -54,7 +54,7 @@ mod tests {
         let everywhere = ["http://127.0.0.1:4001", "https://0.0.0.0:2379"];
         assert_eq!(asked(&everywhere, &["10.0.0.1", "127.0.0.1"]), ["127.0.0.1:2379"]);
         assert_eq!(asked(&everywhere, &[]), ["127.0.0.1:2379"]);
-        // The earlier charm's certificates do not cover loopback, and it may have let etcd listen on only one
+        // The Python charm's certificates do not cover loopback, and it may have let etcd listen on only one
         // address.
         assert_eq!(asked(&everywhere, &["10.0.0.1", "fd00::1"]), ["10.0.0.1:2379", "[fd00::1]:2379"]);
         assert_eq!(asked(&["https://10.0.0.1:2379/"], &["10.0.0.1"]), ["10.0.0.1:2379"]);

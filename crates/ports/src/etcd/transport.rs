@@ -32,7 +32,7 @@ pub struct PortSecurity {
 }
 
 impl Transport {
-    /// Reads a configuration file, including the earlier charm's.
+    /// Reads a configuration file, including the Python charm's.
     pub fn read(text: &str) -> Result<Transport, ConfigError> {
         Ok(yaml::from_str(text)?)
     }

@@ -104,7 +104,7 @@ pub fn human(bytes: u64) -> String {
     if size < 9.95 { format!("{size:.1} {unit}") } else { format!("{size:.0} {unit}") }
 }
 
-/// In the format of `du -h`, as the earlier charm showed it: `68K`, `1.3G`, rounded up.
+/// In the format of `du -h`, as the Python charm showed it: `68K`, `1.3G`, rounded up.
 pub fn du_style(bytes: u64) -> String {
     let mut unit = 1024;
     for suffix in ["K", "M", "G"] {

@@ -30,7 +30,7 @@ impl UnitName {
         self.number
     }
 
-    /// The name of this unit's etcd member, `etcd0`: the same as under the earlier charm, whose clusters
+    /// The name of this unit's etcd member, `etcd0`: the same as under the Python charm, whose clusters
     /// already use it.
     pub fn member_name(&self) -> String {
         format!("{}{}", self.application, self.number)

@@ -14,7 +14,7 @@ const TOLD: &str = "clients-told";
 /// a switch, it names the earlier source.
 pub const SOURCE: &str = "server-ca-source";
 
-/// What one unit publishes about trust. Missing until it has certificates, and for units of an earlier charm.
+/// What one unit publishes about trust. Missing until it has certificates, and for units of the Python charm.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UnitTrust {
     /// What its running server trusts; if none is running, what it will trust once started.

@@ -2,7 +2,7 @@
 //! agreed on.
 //!
 //! A unit's record is its own knowledge; only the Juju leader writes the application's record. On Juju before
-//! 4 the leader also maintains the earlier charm's keys in the leader settings, so that units of both charms
+//! 4 the leader also maintains the Python charm's keys in the leader settings, so that units of both charms
 //! can run side by side during a refresh.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use crate::world::comparison::Record;
 /// What one unit publishes in its own databag. Everything is missing until the unit is a member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UnitRecord {
-    /// `db-ingress-address`: only an address, the earlier charm's key for "this unit has joined".
+    /// `db-ingress-address`: only an address, the Python charm's key for "this unit has joined".
     pub address: Option<String>,
     /// `peer-url`.
     pub peer_url: Option<String>,
@@ -47,7 +47,7 @@ pub struct UnitRecord {
     pub defrag_limit_bytes: Option<u64>,
     /// `defragmented-full`: when a hook last tried to defragment its member during a NOSPACE alarm, as a Unix time.
     pub defragmented_full_s: Option<u64>,
-    /// `set-by-hand`: the settings that it has kept from the earlier charm's file, as JSON.
+    /// `set-by-hand`: the settings that it has kept from the Python charm's file, as JSON.
     pub set_by_hand: Option<String>,
     /// `v2-store`: whether it serves the old store.
     pub serves_v2: bool,
@@ -82,9 +82,9 @@ pub struct UnitRecord {
     /// `client-address-db-7`: where the other side of that relation reaches it, if that is a different
     /// address.
     pub reached_at: BTreeMap<String, String>,
-    /// `inherited-relations`: the tags of those that the earlier charm has served, separated by commas.
+    /// `inherited-relations`: the tags of those that the Python charm has served, separated by commas.
     pub inherited: BTreeSet<String>,
-    /// `inherited-names`: those in the certificate that the earlier charm left, separated by commas.
+    /// `inherited-names`: those in the certificate that the Python charm left, separated by commas.
     pub inherited_names: BTreeSet<String>,
     /// `availability-zone`: that of its machine.
     pub zone: Option<String>,
@@ -223,7 +223,7 @@ impl UnitRecord {
         }
     }
 
-    /// Whether it has published that it is a member. Units of the earlier charm publish only an address.
+    /// Whether it has published that it is a member. Units of the Python charm publish only an address.
     pub fn was_member(&self) -> bool {
         self.member.is_some() || self.address.is_some()
     }
@@ -308,7 +308,7 @@ pub struct ClusterRecord {
     pub rollout: Option<Rollout>,
     /// The same for units with an attached snap.
     pub attached: Option<AttachedRollout>,
-    /// The earlier charm's units run a cluster (known only from the leader settings).
+    /// The Python charm's units run a cluster (known only from the leader settings).
     pub inherited: bool,
 }
 
@@ -356,7 +356,7 @@ impl ClusterRecord {
     }
 }
 
-/// The earlier charm's leader settings for a running cluster: a URL for joining it, its members as
+/// The Python charm's leader settings for a running cluster: a URL for joining it, its members as
 /// `name=peerURL,…`, its token, and the refresh timer of the leader's snapd. None is secret: the token only
 /// distinguishes clusters, and admits nobody.
 pub fn leader_settings(

@@ -1,7 +1,7 @@
 //! Endpoint `nrpe-external-master`: the checks that the monitoring agent on this machine offers to Nagios.
 //!
 //! The unit's databag names them; the commands themselves are files on the machine, which both charms share.
-//! Checks that the earlier charm had keep their short names.
+//! Checks that the Python charm had keep their short names.
 
 use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::paths::{NRPE_COMMANDS, NRPE_PLUGINS};

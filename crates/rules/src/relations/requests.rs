@@ -25,7 +25,7 @@ pub fn id(model: &str, application: &str, relation: &RelationId) -> RequestId {
     uuid::Builder::from_custom_bytes(digest.first_chunk().copied().unwrap_or_default()).into_uuid()
 }
 
-/// To this unit's databag: this request and no other. Requests with other ids come from an earlier charm.
+/// To this unit's databag: this request and no other. Requests with other ids come from the Python charm.
 pub fn ask(published: &Databag, id: RequestId, mut request: Map<String, Value>) -> Changes {
     request.insert("request_id".to_owned(), id.to_string().into());
     let own = (format!("{REQUEST}{id}"), Some(Value::Object(request).to_string()));

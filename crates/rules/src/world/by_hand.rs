@@ -1,4 +1,4 @@
-//! Settings that an operator wrote into the earlier charm's configuration file, which had no options for them.
+//! Settings that an operator wrote into the Python charm's configuration file, which had no options for them.
 //! Invariant: each holds until an option replaces it, and whatever does not hold is named.
 //!
 //! The charm's own file lists those that hold in a comment, so the list changes together with the settings. Units
@@ -17,7 +17,7 @@ const QUOTA: &str = "quota-backend-bytes";
 const MODE: &str = "auto-compaction-mode";
 const RETENTION: &str = "auto-compaction-retention";
 
-/// The beginnings of the keys that the earlier charm fills in for each unit. This charm does the same.
+/// The beginnings of the keys that the Python charm fills in for each unit. This charm does the same.
 const FILLED_IN: [&str; 8] = [
     "name",
     "data-dir",
@@ -148,7 +148,7 @@ pub fn dropped(old: &str, new: &str) -> Vec<String> {
     gone
 }
 
-/// In the charm's own file, what its comment lists. In another, all that the earlier charm does not write itself.
+/// In the charm's own file, what its comment lists. In another, all that the Python charm does not write itself.
 fn written_by_hand(text: &str) -> Keys {
     if etcd::is_own_config(text) {
         return etcd::set_by_hand(text).map(keys).unwrap_or_default();

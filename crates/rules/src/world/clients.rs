@@ -19,7 +19,7 @@ impl Related {
 }
 
 impl World {
-    /// The tags of the relations that the earlier charm has served. They keep the shared client certificate:
+    /// The tags of the relations that the Python charm has served. They keep the shared client certificate:
     /// etcd's users and roles may know them by its name, and another certificate would restart their clients.
     /// Each unit finds them until it has published a member id and no etcd is outdated, and repeats what the others
     /// have found.

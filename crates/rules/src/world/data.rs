@@ -39,7 +39,7 @@ pub enum DataPlace {
     Snap,
     /// On storage.
     Storage,
-    /// Where an operator or the earlier charm has put it.
+    /// Where an operator or the Python charm has put it.
     Elsewhere,
 }
 

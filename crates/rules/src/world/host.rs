@@ -36,7 +36,7 @@ pub struct Host {
     pub disk: Disk,
     pub member: OwnMember,
     pub daemons: Daemons,
-    /// What the earlier charm has left, and what else starts etcd.
+    /// What the Python charm has left, and what else starts etcd.
     pub inherited: Inherited,
     /// The monitoring agent's files.
     pub checks: Checks,
@@ -368,7 +368,7 @@ pub struct Releases {
     pub ready: Vec<Release>,
     /// Those of them whose checksum upstream has published.
     pub upstream: Vec<Release>,
-    /// The fingerprints of the options whose tarball has matched its checksum. Earlier charms recorded none.
+    /// The fingerprints of the options whose tarball has matched its checksum. Earlier releases recorded none.
     pub verified_sources: BTreeSet<String>,
     /// The unit file of their service.
     pub unit: Option<String>,

@@ -1,4 +1,4 @@
-//! What the earlier charm has left on a unit, and what else starts etcd there.
+//! What the Python charm has left on a unit, and what else starts etcd there.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use super::{Host, Peers};
 use crate::relations::cluster::UnitRecord;
 
 impl Peers {
-    /// Whether the earlier charm has run this unit, and this charm has not published its member yet. That charm
+    /// Whether the Python charm has run this unit, and this charm has not published its member yet. That charm
     /// publishes an address only once a peer has joined: of a unit that was always alone, only the leader settings tell.
     pub fn is_taking_over(&self) -> bool {
         let own = UnitRecord::read(&self.own);
@@ -15,7 +15,7 @@ impl Peers {
         own.member.is_none() && (own.address.is_some() || is_all_its_own)
     }
 
-    /// The names in the certificate that the earlier charm left, which every later one has too. They include the
+    /// The names in the certificate that the Python charm left, which every later one has too. They include the
     /// addresses of its peers: gRPC clients before etcd 3.4 check every server against the first endpoint's name.
     pub fn inherited_names(&self, host: &Host) -> BTreeSet<String> {
         let mut names = UnitRecord::read(&self.own).inherited_names;
@@ -26,7 +26,7 @@ impl Peers {
     }
 }
 
-/// A leftover of the earlier charm, recognized by its content.
+/// A leftover of the Python charm, recognized by its content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leftover {
     /// Its kind.

@@ -73,7 +73,7 @@ pub fn recovered(host: &Host) -> Option<RecoveryMark> {
 pub fn may_predate_recovery(peers: &Peers, host: &Host) -> bool {
     let number = own(peers, host).map_or(0, |own| own.number);
     let member = member_id(peers, host);
-    // Units of the earlier charm publish only an address.
+    // Units of the Python charm publish only an address.
     let has_voted = UnitRecord::read(&peers.own).address.is_some();
     let replaces = |later: &RecoveryMark| member.map_or(has_voted, |id| later.replaces.contains(&id));
     host.disk.data != Data::Empty

@@ -27,7 +27,7 @@ pub fn others(w: &World) -> impl Iterator<Item = Other> {
     });
     let own = w.own_status().map(|status| status.member);
     let has_unit = |id| w.peers.all().any(|peer| peer.record.member == Some(id));
-    // Units of the earlier charm do not say which member is theirs.
+    // Units of the Python charm do not say which member is theirs.
     let without = w.members().unwrap_or_default().iter().filter_map(move |member| {
         let is_told = Some(member.id) == own || has_unit(member.id);
         Some((member.name.clone(), Some(version_of(w, member.id, None).filter(|_| !is_told)?)))
@@ -48,7 +48,7 @@ pub fn most_outdated(w: &World) -> Option<(String, Version)> {
 
 impl World {
     /// Whether this unit or another member has an etcd before 3.4. Until none has, members and consumers stay as the
-    /// earlier charm left them.
+    /// Python charm left them.
     pub fn is_outdated(&self) -> bool {
         self.installed_version().is_some_and(|own| own.is_outdated()) || most_outdated(self).is_some()
     }

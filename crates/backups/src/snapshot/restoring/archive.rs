@@ -3,7 +3,7 @@
 //!
 //! Nothing in it is trusted. [`search`] copies what looks like a part of etcd's data, at most as much as the disk
 //! allows, and [`choice`] picks the backup among that. A database counts as complete if its digest matches. One
-//! without a matching digest must be consistent, and the operator or the earlier charm must vouch for it.
+//! without a matching digest must be consistent, and the operator or the Python charm must vouch for it.
 
 mod choice;
 mod found;
@@ -173,7 +173,7 @@ fn judge_unproved(candidate: &Candidate, directory: Option<&Directory>, is_vouch
     });
     let doubts = gap.into_iter().chain(directory.and_then(|directory| about_log(candidate, directory)));
     let doubts: String = doubts.collect();
-    // The earlier charm packed a copy of the member's file in this way, and its own restore asked for no more.
+    // The Python charm packed a copy of the member's file in this way, and its own restore asked for no more.
     let is_earlier_charms = (candidate.place.name == "./db" || candidate.place.name.ends_with("/./db"))
         && candidate.place.wrappings.ends_with(&[Wrapping::Gzip, Wrapping::Tar]);
     let is_missing = candidate.digest == Digest::Missing;

@@ -1,4 +1,4 @@
-//! Replaces the earlier charm: its service that restarts etcd is removed before anything may stop etcd, its
+//! Replaces the Python charm: its service that restarts etcd is removed before anything may stop etcd, its
 //! other leftovers once something has replaced them. Other systemd units that start etcd are reported and
 //! left alone.
 //!

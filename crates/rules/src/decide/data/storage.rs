@@ -64,7 +64,7 @@ pub(crate) fn claim_and_clean_up(w: &World) -> Option<Next> {
     let Some((attached, inside)) = usable(w) else { return exchanged(w) };
     let owner = inside.owner.as_ref();
     let is_own = owner.is_some_and(|owner| ownership::is_mine_on_storage(w, owner));
-    // The owner file is lost, or the earlier charm wrote none, but etcd's configuration shows that the data
+    // The owner file is lost, or the Python charm wrote none, but etcd's configuration shows that the data
     // is this member's.
     let is_adopted = owner.is_none() && w.host.server.config.is_some() && w.host.disk.place.is_on_storage();
     if !is_own && !is_adopted && inside.data != Data::Empty {

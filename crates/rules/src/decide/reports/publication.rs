@@ -36,7 +36,7 @@ pub struct Publication {
     pub application: Option<(RelationId, Changes)>,
     /// The application's databags on other relations (leader only).
     pub shared: Vec<(RelationId, Changes)>,
-    /// Leader settings for units of the earlier charm (leader, Juju before 4).
+    /// Leader settings for units of the Python charm (leader, Juju before 4).
     pub settings: Changes,
     /// The ports to open, for clients and for Prometheus; others that were opened before are closed. Empty leaves them as they are.
     pub ports: BTreeSet<u16>,

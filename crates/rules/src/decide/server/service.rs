@@ -335,7 +335,7 @@ mod tests {
         assert_eq!(count(&w), 50_000);
     }
 
-    /// If the earlier charm left it on, it stays on while it holds keys, also on new members; it is never
+    /// If the Python charm left it on, it stays on while it holds keys, also on new members; it is never
     /// turned on automatically.
     #[test]
     fn the_old_store_is_served_only_if_it_is_in_use() {

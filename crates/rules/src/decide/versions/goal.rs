@@ -108,7 +108,7 @@ fn is_wanted(w: &World, release: &Release, wanted: &WantedRelease) -> bool {
     }
 }
 
-/// Whether the tarball at this location has matched the checksum. What an earlier charm has installed counts as
+/// Whether the tarball at this location has matched the checksum. What an earlier version has installed counts as
 /// verified, because its tarball may be gone.
 fn is_verified(w: &World, wanted: &WantedRelease) -> bool {
     let verified = &w.host.software.releases.verified_sources;

@@ -1,8 +1,8 @@
-//! A cluster in which some member runs etcd 3.1 to 3.3, as the earlier charm may have left it. Invariant: until all
+//! A cluster in which some member runs etcd 3.1 to 3.3, as the Python charm may have left it. Invariant: until all
 //! members run 3.4, each keeps that charm's configuration and certificates, and nobody joins.
 //!
 //! Such a member is started if it is down, leaves with its unit, and follows `channel` or an attached snap like any
-//! other. The earlier charm's file suits every version up to 3.4, once it says whether v2 is served.
+//! other. The Python charm's file suits every version up to 3.4, once it says whether v2 is served.
 
 use etcd_charm_ports::etcd::{
     Channel, Minor, OLDEST_MANAGED, Track, Version, changed_settings, is_own_config,

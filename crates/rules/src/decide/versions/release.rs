@@ -84,7 +84,7 @@ pub(crate) fn follow_bin_source(w: &World) -> Option<Next> {
     follow(w).filter(|_| refused_elsewhere(w).is_none()).or_else(|| remove_snap(w))
 }
 
-/// Records the source of a release that an earlier charm has installed, so that a new location is noticed.
+/// Records the source of a release that an earlier version has installed, so that a new location is noticed.
 pub(crate) fn record_source(w: &World) -> Option<Next> {
     let wanted = w.options.as_ref().ok()?.release.as_ref()?;
     if !w.host.software.releases.verified_sources.is_empty() || other_release(w).is_some() {

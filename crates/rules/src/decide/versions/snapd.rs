@@ -138,7 +138,7 @@ mod tests {
         assert!(matches!(next(&w), Next::Do(Step::InstallSnap(_))));
     }
 
-    /// Applies to a snap installed by the earlier charm too.
+    /// Applies to a snap installed by the Python charm too.
     #[test]
     fn the_snap_is_held_once_no_matter_who_installed_it() {
         let mut w = settled(0, &[member(0, false)]);

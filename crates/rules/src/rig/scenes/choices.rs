@@ -73,7 +73,7 @@ pub(crate) enum Agreed {
     Started,
     /// A restore has replaced the cluster.
     Restored,
-    /// The earlier charm's units run a cluster.
+    /// The Python charm's units run a cluster.
     Inherited,
 }
 
@@ -99,7 +99,7 @@ pub(crate) enum Published {
     Nothing,
     Member,
     MemberOfAnother,
-    /// Only an address, like the earlier charm.
+    /// Only an address, like the Python charm.
     Address,
 }
 
@@ -151,7 +151,7 @@ pub(crate) struct Machine {
     pub is_refused: bool,
     /// The data belonged to another application.
     pub is_foreign: bool,
-    /// The earlier charm has left files behind, and another service starts etcd too.
+    /// The Python charm has left files behind, and another service starts etcd too.
     pub is_inherited: bool,
 }
 

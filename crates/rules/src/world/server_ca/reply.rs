@@ -236,7 +236,7 @@ mod tests {
         assert_eq!(further(&w, Reading::Unknown("the agent is busy".into())), ["198.51.100.1"]);
         assert!(further(&w, Reading::Known(None)).is_empty());
 
-        // The earlier charm's names are recorded, and outlast the certificate that had them.
+        // The Python charm's names are recorded, and outlast the certificate that had them.
         w.juju.peers.own.insert("db-ingress-address".into(), "10.0.0.1".into());
         assert_eq!(further(&w, Reading::Known(None)), ["198.51.100.1"]);
         let (_, record) = publication(&w, "t").unit.remove(0);

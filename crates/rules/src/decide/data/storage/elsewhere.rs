@@ -1,4 +1,4 @@
-//! Data that is neither in the usual place nor on storage: an operator has moved it, or an earlier charm put
+//! Data that is neither in the usual place nor on storage: an operator has moved it, or the Python charm put
 //! it there.
 //!
 //! Invariant: a restart alone never changes the place named in etcd's configuration. etcd continues there,

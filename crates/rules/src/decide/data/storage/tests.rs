@@ -138,7 +138,7 @@ fn storage_without_a_device_is_awaited_unless_it_has_the_data() {
     assert!(told(&w).starts_with(missing), "{}", told(&w));
 }
 
-/// As the earlier charm left it: mounted, with an unlabelled file system.
+/// As the Python charm left it: mounted, with an unlabelled file system.
 #[test]
 fn an_already_mounted_file_system_is_adopted_and_remembered() {
     let file_system = |kind: &str, label: &str| Content::FileSystem {

@@ -256,7 +256,7 @@ fn a_joining_unit_publishes_what_the_leader_does() {
     assert_eq!(publication(&leader, "t").application.unwrap().1, ended);
 }
 
-/// The earlier charm's pair ends without a newline; that of earlier revisions of this charm ends with one.
+/// The Python charm's pair ends without a newline; that of earlier revisions of this charm ends with one.
 #[test]
 fn a_refresh_rewrites_nothing_that_a_consumer_has() {
     for (relation, end) in [("db:7", ""), ("db:7", "\n"), ("proxy:8", "")] {
@@ -273,7 +273,7 @@ fn a_refresh_rewrites_nothing_that_a_consumer_has() {
     }
 }
 
-/// Only the leader settings show that the earlier charm has run it.
+/// Only the leader settings show that the Python charm has run it.
 #[test]
 fn the_consumers_of_a_unit_that_was_always_alone_are_inherited() {
     let mut w = settled(0, &[member(0, false)]);

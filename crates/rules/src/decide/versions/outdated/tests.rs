@@ -19,7 +19,7 @@ fn install(w: &mut World, version: &str) {
         Reading::Known(Some(Installed { revision: "100".into(), version: version.into() }));
 }
 
-/// Unit `number` of three, as the earlier charm left it.
+/// Unit `number` of three, as the Python charm left it.
 fn left(number: u32, own: &str, others: &str) -> World {
     let mut w = settled(number, &three());
     install(&mut w, own);
