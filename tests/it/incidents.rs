@@ -1,4 +1,4 @@
-//! Compares what an operator sees during a common incident with its example in `docs/reference/incidents.md`. The tests
+//! Compares what an operator sees during a common incident with its example in `tests/it/incidents.md`. The tests
 //! that stage the incidents call [`assert_as_documented`]; `WRITE_PAGES=1` writes the real output into the page.
 
 use std::fs;
@@ -32,7 +32,7 @@ const BACKUP_WARNING: &str = "warning: backups: ";
 /// Runs `update-status` and `health` on the unit, and compares their output with the section of this name.
 #[track_caller]
 pub fn assert_as_documented(model: &Model, unit: &str, heading: &str) {
-    let path = format!("{}/docs/reference/incidents.md", crate::PROJECT);
+    let path = format!("{}/tests/it/incidents.md", crate::PROJECT);
     let deadline = Instant::now() + SETTLE;
     loop {
         let mut seen = screen(model, unit);
