@@ -27,8 +27,8 @@
 //! [`etcd_charm_backups::service`]; for monitoring, as the [`monitor`]; and on every unit, as the service that is [`waking`]
 //! the charm between hooks.
 //!
-//! ARCHITECTURE.md has the code map and the invariants, `docs/internals/stored-state.md` what is stored where;
-//! CONTRIBUTING.md says how to change something.
+//! ARCHITECTURE.md has the code map and the main invariants; the others are in the headers of the files that enforce
+//! them. `docs/internals/stored-state.md` says what is stored where, and CONTRIBUTING.md how to change something.
 #![cfg_attr(
     test,
     allow(clippy::disallowed_methods, reason = "clippy checks the code without tests separately")

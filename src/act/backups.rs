@@ -1,4 +1,7 @@
 //! Sets up and removes the backup service.
+//!
+//! Invariant: a hook waits for a backup store's listing only after its location or credentials have changed, or in
+//! `update-status` while the store refuses them, and for at most ten seconds.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;

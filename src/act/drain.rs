@@ -2,6 +2,8 @@
 //!
 //! etcd's clients send requests to a busy member for as long as they are connected to it. So a port filter refuses new
 //! connections, and the established ones are closed. The filter expires if this process is killed.
+//!
+//! Invariant: an interrupted defragmentation leaves no member down and no port closed.
 
 use anyhow::{Context as _, Result};
 use etcd_charm_backups::client_connections::ClientConnections;

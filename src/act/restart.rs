@@ -2,6 +2,9 @@
 //!
 //! The other members must be healthy and have the same data, and raft leadership is handed over first. The lock
 //! expires with its lease, and is held through another member's server, which stays up.
+//!
+//! Invariant: no unit is `active` while its restart is due, or while a restore blocks writes. A unit sets `maintenance`
+//! before it stops etcd. `crates/rules/src/rig/sequences/active.rs` checks this.
 
 use std::time::Duration;
 

@@ -1,6 +1,8 @@
 //! Storage for etcd's data: formatted once, mounted, filled, detached. Invariants: a device is checked again
 //! right before it is formatted and must still be empty; etcd's configuration names a place only when all of
 //! the data is there.
+//!
+//! A new device that reads as random bytes also counts as empty.
 
 use std::path::Path;
 

@@ -4,6 +4,9 @@
 //! A member list counts only if the same server has just answered a linearizable read. Any other list is
 //! `Unconfirmed`: good enough for a message, never for a change. Every confirmation compares the cluster's
 //! id, since an address may have been reassigned.
+//!
+//! Invariant: a voter is healthy only if it serves a linearizable read. Restarts, removals, the choice of a raft leader
+//! and the status share this definition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -3,6 +3,8 @@
 //! A member is lost if none of its ports accepts or refuses a connection within [`PORT_TIMEOUT`]. Any other member gets
 //! the full time for every request. A roll call belongs to one observation: never use it after a step, a sleep or a
 //! lock, because a machine may have started meanwhile.
+//!
+//! Invariant: the next observation asks a lost member again.
 
 use std::future::pending;
 use std::sync::{Arc, OnceLock};

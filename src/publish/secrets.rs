@@ -3,6 +3,9 @@
 //! Juju refuses some requests only once the hook has ended, and then fails it at every retry: a grant on a relation
 //! that is being removed, and the removal of a revision that is gone. So each such request is noted on this machine
 //! first. A hook that finds it there leaves it out, and lets the next one try again.
+//!
+//! Invariant: no hook adds a secret and removes it again, which some releases of Juju reject. A later hook finds the
+//! secrets of an ended request by their labels.
 
 use anyhow::{Result, ensure};
 use etcd_charm_ports::juju::{Context, Databag, RelationId, ToolError, Tools, bare_secret_id};

@@ -1,6 +1,7 @@
 //! The connections of clients to this unit's server.
 //!
-//! Invariant: a reset does not affect another program that listens on the same port at another address.
+//! Invariants: a reset does not affect another program that listens on the same port at another address. A reset or a
+//! drain affects only the running server's listeners.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

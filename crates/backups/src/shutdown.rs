@@ -3,6 +3,8 @@
 //! A stopping etcd closes its client port, and can then wait seven seconds for open watches, which never end by
 //! themselves. So their connections are reset, and etcd completes its shutdown sooner. Invariant: the backup service
 //! keeps its connection, because its watch must deliver the last writes.
+//!
+//! etcd gets no signal except systemd's.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! Each is a type of its own, so that one cannot be compared with another. The distance between two times of one kind
 //! is a [`Duration`]. Arithmetic saturates, since times also come from stores and from clocks that are wrong.
+//!
+//! A `Timestamp` is wall-clock time, which dates objects and may be wrong. `Uptime` reveals jumps of the wall clock.
+//! `ServiceTime` is uptime accumulated across reboots, and is used to measure turns, lag and the retention window.
 
 use std::ops::{Add, Sub};
 use std::time::Duration;

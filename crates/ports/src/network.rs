@@ -2,6 +2,8 @@
 //! modules that `/etc/nsswitch.conf` names are built for another glibc, and a static binary would crash in them. The
 //! machine's own `getent` is asked instead, so a name means the same as to every other program there. A machine without
 //! `getent`, such as a minimal container, gets the look-ups that are built into glibc: `/etc/hosts` and DNS.
+//!
+//! A resolver in Rust would support only DNS and `/etc/hosts`, and would slow down every clean build.
 
 use std::io::{Error, ErrorKind, Result};
 use std::net::{IpAddr, SocketAddr, UdpSocket};

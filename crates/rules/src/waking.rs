@@ -4,8 +4,9 @@
 //! [`Schedule`] compares that [`Check`] with the record. The service changes nothing, so the runbook remains the only
 //! place that decides what to do.
 //!
-//! Invariant: a [`Guard`] outranks every [`WakeReason`]. The service tests the guards before it wakes the unit, and the
-//! woken run tests them again, because it may have waited behind a hook.
+//! Invariants: a [`Guard`] outranks every [`WakeReason`]. The service tests the guards before it wakes the unit, and
+//! the woken run tests them again, because it may have waited behind a hook. No woken run acts after a failed hook, on
+//! a departing unit, or after etcd was stopped by hand.
 
 mod check;
 mod record;

@@ -1,4 +1,7 @@
 //! Checks that this unit's member has the same data as the others, before it supplies backups.
+//!
+//! Invariant: a member that may have diverged takes no full backup. Above 100,000 keys, the built-in store's automatic
+//! backups look only for signs that need no scan of the keys.
 
 #[cfg(feature = "against-etcd")]
 #[cfg(test)]

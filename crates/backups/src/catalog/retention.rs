@@ -6,7 +6,9 @@
 //!
 //! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
 //! so does the last one that has passed a drill, unless it is plain and new ones are encrypted. The [`tiers`] only add
-//! to that. No full backup goes while the newest history has none, and no earlier timeline while it fills a hole.
+//! to that. No full backup goes while the newest history has none, and no earlier timeline while it fills a hole. A
+//! wrong clock cannot make retention delete the current history's backups within `backup_log_window`, or the last
+//! backup that passed a drill.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

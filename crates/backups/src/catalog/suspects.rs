@@ -1,4 +1,7 @@
 //! Which full backups may have the wrong data of a member that has diverged. Pure.
+//!
+//! Invariant: a backup that a diverged member has supplied unchecked is used only by its ID. `restore/plan.rs` enforces
+//! this.
 
 use etcd_charm_ports::etcd::MemberId;
 

@@ -3,8 +3,8 @@
 //! A comparison hashes each database and blocks its writes meanwhile, so the service usually only checks that the other
 //! voters have the same latest revision. It compares if they do not, or if its member contradicts the store.
 //!
-//! Invariant: a unit that contradicts the newest timeline of its own cluster and era does not take over before the
-//! members have been compared.
+//! Invariants: a unit that contradicts the newest timeline of its own cluster and era does not take over before the
+//! members have been compared. A member that may have diverged does not start recording the change log.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Remembers that the store has refused an upload, because a restarted service may have nothing to upload for hours.
 //! Pure.
 //!
-//! Invariant: a refusal is reported until an upload succeeds, or the store's location or credentials change.
+//! Invariants: a refusal is reported until an upload succeeds, or the store's location or credentials change. A restart
+//! of the service does not end that warning.
 
 use etcd_charm_rules::world::backups::LastingTrouble;
 use serde::{Deserialize, Serialize};

@@ -4,6 +4,8 @@
 //! does not know the earlier options, so it deletes nothing on its first day if the store had backups before it.
 //! An early cut by `create-backup` ends the delay on all units that share the store, because the backup's manifest
 //! names the retention.
+//!
+//! Invariant: a retention option that is corrected within a day deletes no backup.
 
 use std::time::Duration;
 

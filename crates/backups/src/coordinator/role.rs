@@ -7,6 +7,24 @@
 //!
 //! Invariants: no unit writes segments into another's timeline; a unit that a later restore or recovery has superseded
 //! founds none.
+//!
+//! The transitions:
+//!
+//! - **Stand by.** The change log has stalled: it is missing a write that is 10 s old, and has not advanced. If the
+//!   backup store cannot be listed, the unit stands by after 30 s. Result: the unit starts a timeline and records into
+//!   its spool.
+//! - **Take over.** The change log is still stalled when the unit's turn comes; the last writer and each unit of an
+//!   earlier rank get 6 s first. Also when the spool may fill a gap in the change log. Result: the unit publishes its
+//!   timeline by uploading the timeline's origin record and segments.
+//! - **Renew.** The timeline that outranked this unit has stalled, and the unit's turn has come. Also applies to any
+//!   published timeline after a restore or a quorum recovery. Result: the unit continues its timeline in a new one,
+//!   which outranks the others.
+//! - **Discard.** The change log is up to date without this unit, or a standby unit's member has diverged. Result: the
+//!   unit closes its timeline and deletes its spooled segments.
+//! - **Step down.** The conditions for discard apply, but the spooled segments may fill a gap in the change log. A unit
+//!   in any role also steps down if the member does not have the timeline's last revision, a restore or recovery has
+//!   superseded the member, a revision cannot be recorded, or the disk was reverted to an earlier state. Result: the
+//!   unit closes its timeline and uploads its spooled segments.
 
 use std::cmp::Ordering;
 use std::time::Duration;

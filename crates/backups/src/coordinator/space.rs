@@ -9,8 +9,10 @@
 //! While the disk is short of inodes, the store keeps no more files than it had when that shortage began. So another
 //! program's files cost it no history that it already has.
 //!
-//! Invariants: no segment takes the store beyond its limit; a full backup starts above the limit only if nothing else can
-//! be deleted; the newest full backup and its change log are never deleted for space.
+//! Invariants: no segment takes the store beyond its limit; a full backup starts above the limit only if nothing else
+//! can be deleted; the newest full backup and its change log are never deleted for space. The store exceeds its limit
+//! only by one backup in progress. In this store only, the limit comes before the guarantees of retention. A pause is
+//! never critical and delays no compaction, and the gap that it leaves is not a loss.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! What the service keeps of its last listing of the store. Pure.
+//!
+//! Invariant: the gap that a paused built-in store leaves is not a loss.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! Files on this machine. A file appears as a whole or not at all, with its final mode from the start; data
 //! is set aside in its directory, never overwritten.
+//!
+//! Invariant: private keys are never readable by other users, even while they are being written.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{Error, ErrorKind, Read, Result, Write};

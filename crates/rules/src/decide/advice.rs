@@ -1,6 +1,9 @@
 //! What an operator is told to do about members that do not answer. Invariant: a command that gives up a member is
 //! named only once its ports were tried, and it shows no sign of life. `rig/check/advice.rs` has the conditions of
 //! every destructive command.
+//!
+//! Even a refused connection counts as a sign of life. The one exception to the invariant is a member that serves the
+//! other cluster after the units have split into separate clusters.
 
 pub(crate) mod network;
 pub(crate) mod symptoms;

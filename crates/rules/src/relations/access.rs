@@ -1,5 +1,8 @@
 //! The access list in the application's peer databag: the member CA and the client CA, who has been given access, and
 //! whose access has ended. The list is not in etcd, so no restore sets it back.
+//!
+//! Invariant: etcd never admits Prometheus. Its certificates have a serial number that is always in the revocation
+//! list.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,6 +4,8 @@
 //! A unit's record is its own knowledge; only the Juju leader writes the application's record. On Juju before
 //! 4 the leader also maintains the Python charm's keys in the leader settings, so that units of both charms
 //! can run side by side during a refresh.
+//!
+//! Invariant: a refresh gives an existing cluster neither a backup store nor a compaction (`is_protected_by_default`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,6 +2,8 @@
 //!
 //! Invariant: an empty `backup_recipients` ends encryption only after a whole day in which `backup_identity` was empty
 //! too, and never for keys that came with a restore. A shell passes an empty value whenever `$(age-keygen -y …)` fails.
+//!
+//! An encryption option that is corrected within a day deletes no backup, and leaves none unencrypted.
 
 use etcd_charm_ports::juju::Databag;
 use etcd_charm_ports::times::DAY_S;

@@ -1,6 +1,7 @@
 //! An independent checker of decisions, for tests only. It states the invariants of `ARCHITECTURE.md` a
-//! second time, simply, without calling the rules it checks. Every decision of [`next`](crate::decide::next) in any
-//! test passes through it, and one that breaks an invariant fails that test.
+//! second time, simply, without calling the rules it checks, and does the same for the most important invariants in
+//! the rules' headers. Every decision of [`next`](crate::decide::next) in any test passes through it, and one that
+//! breaks an invariant fails that test.
 
 mod access;
 pub(crate) mod actions;

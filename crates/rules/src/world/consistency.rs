@@ -2,6 +2,9 @@
 //!
 //! They are compared before a member stops, joins or leaves as planned, and on any sign of a difference. A finding
 //! lasts until a comparison or replaced data clears it. An unknown result prevents nothing.
+//!
+//! Invariant: equal hashes of the whole databases are enough for a stop, but only a scan of the keys records or clears
+//! a finding.
 
 use std::collections::BTreeSet;
 

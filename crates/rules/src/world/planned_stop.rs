@@ -1,6 +1,7 @@
 //! Which members are down because their units are restarting them.
 //!
-//! Invariant: this only chooses the words of reports. For every change, such a member is as unhealthy as any other.
+//! Invariants: this only chooses the words of reports. For every change, such a member is as unhealthy as any other. A
+//! planned restart is not reported as a fault, unless it is overdue.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! Room on the disks, and how much of it etcd needs. Invariant: whatever copies, keeps or moves data first
 //! checks the room that it and etcd will need afterwards.
+//!
+//! For another unit's disk, the check uses what that unit has published.
 
 pub use etcd_charm_ports::host::disk::{Free, shortage};
 

@@ -3,6 +3,8 @@
 //!
 //! The status names it. Only the peer relation is needed by every hook; if that is unreadable the hook fails,
 //! and Juju retries it.
+//!
+//! An unreadable relation does not affect other relations, except that it delays a CA rotation.
 
 use etcd_charm_ports::juju::RelationId;
 

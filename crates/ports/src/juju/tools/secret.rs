@@ -1,6 +1,8 @@
 //! Juju secrets (3.0 and later), found by label or id. Content never appears in an argument: the agent opens the
 //! file that it is given, so the content goes into a file that only this user can read and that is deleted
 //! when the call ends.
+//!
+//! Invariant: no hook adds a secret and removes it again, which some releases of Juju reject.
 
 use std::collections::BTreeSet;
 use std::io::Write;

@@ -1,6 +1,8 @@
 //! Whether a hook that has nothing left to do waits for the backup service's verdict before it sets the status.
 //!
-//! Invariant: the wait delays no start of etcd, and no lock is held during it.
+//! Invariants: the wait delays no start of etcd, and no lock is held during it. After a start of the service, a hook
+//! shows the trouble that the start cannot explain. It waits for the verdict once, after its last step, only while its
+//! member serves, and for at most ten seconds. A timeout adds no warning.
 
 use crate::reason::Reason;
 use crate::step::StepKind;

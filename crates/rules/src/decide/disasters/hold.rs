@@ -2,9 +2,10 @@
 //! Until the announcement, a new leader would also have the restore rolled back. So the restored cluster starts under a
 //! hold, which rejects its writes.
 //!
-//! Invariant: after the restored cluster's first write, the old one serves no linearizable read. The hold is lifted only
-//! once too few old members respond for any quorum that they could still form, or by an operator. No hook lifts
-//! it before Juju has stored the restore's announcement.
+//! Invariants: after the restored cluster's first write, the old one serves no linearizable read. The hold is lifted
+//! only once too few old members respond for any quorum that they could still form, or by an operator. No hook lifts it
+//! before Juju has stored the restore's announcement. Unless an operator lifts the hold, the restored cluster accepts
+//! no write while the fenced cluster keeps its quorum, or while another unit could have the restore rolled back.
 
 use etcd_charm_ports::etcd::{Hold, Member, Permission};
 use etcd_charm_ports::juju::UnitName;

@@ -10,6 +10,8 @@
 //!   cluster's id comes from the journal alone, never from what peers publish. A unit that is no longer
 //!   leader and has told nobody rolls back, and so does one whose restored data is gone. A failed rollback is
 //!   `blocked`, and nothing is started or removed meanwhile.
+//!
+//! Invariant: no unit joins while a restore blocks writes (`before_joining`).
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -2,8 +2,9 @@
 //! usual rules then set its data aside and join again, unless its unit is being removed. In the clearest case a hook does
 //! the same: see [`super::outvoted`].
 //!
-//! Invariant: data is given up only if a majority without it has just agreed on its own, if the members that an
-//! earlier majority cleared still agree, or if the operator has chosen and all other voters were compared.
+//! Invariants: data is given up only if a majority without it has just agreed on its own, if the members that an
+//! earlier majority cleared still agree, or if the operator has chosen and all other voters were compared. Only a
+//! majority of all voting members can declare a member's data wrong.
 
 use etcd_charm_ports::etcd::{Member, MemberId};
 

@@ -2,7 +2,8 @@
 //! does. Its data is kept.
 //!
 //! Invariants: a hook gives data up only after a fresh comparison in which every other voter has the same, different
-//! data; only while nothing else is under way; and within the limit of once a day that damaged members have.
+//! data; only while nothing else is under way; and within the limit of once a day that damaged members have. A hook
+//! never replaces a member that is ahead. In all other cases, only an operator replaces diverged data.
 
 use super::{divergence, healing};
 use crate::decide::Next;

@@ -1,5 +1,7 @@
 //! What the actions `pause`, `resume` and `restart` decide. Invariant: unless it is forced, a pause leaves a working
 //! quorum. It is decided under the restart lock, which is held until the server is down.
+//!
+//! A forced pause also proceeds without the lock.
 
 use etcd_charm_ports::etcd::MemberId;
 

@@ -1,5 +1,7 @@
 //! What hooks do while a member is paused; [`super::pause_plan`] has the actions. Invariants: no hook starts a paused
 //! member or touches its data, and meanwhile no other member joins, or restarts if that could stop writes.
+//!
+//! Only an operator starts a paused member: `templates/restart.conf` keeps systemd from starting it.
 
 use super::membership;
 use crate::decide::advice::wording;

@@ -17,6 +17,10 @@
 //!       ▼
 //!   Postponed ─ once it answers, the change begins again
 //! ```
+//!
+//! A member that served before a configuration change still serves afterwards. Once one member has rolled a change
+//! back, no other member is stopped for that change, unless the first one's machine goes down, or a restore or recovery
+//! replaces the cluster, before that hook ends.
 
 use etcd_charm_ports::etcd::{
     EarlierFile, Permission, Settings, Topic, Version, host_of, port_of, read_config, same_at_run_time,

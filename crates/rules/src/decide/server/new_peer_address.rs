@@ -1,6 +1,8 @@
 //! A member registers a new peer address without asking the others, since its machine may have lost the old one. Its
 //! unit then publishes the move, and every other unit tries the address at the end of each hook until it has reached it.
 //! While it is closed, a member whose restart is due does not give up an old address that still works.
+//!
+//! Invariant: every unit warns while the new address is closed.
 
 use etcd_charm_ports::etcd::{PortAnswer, host_of, port_of, read_config};
 

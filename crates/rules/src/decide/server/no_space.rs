@@ -4,6 +4,9 @@
 //! A full database grants no lock, so the sizes of the files say whose turn it is. A unit compacts, defragments and
 //! disarms at most once an hour each, and does nothing during a CORRUPT alarm. It defragments again sooner only if the
 //! data has shrunk, which cannot go on for ever.
+//!
+//! Invariants: hooks compact only a database that Kubernetes compacts, and only revisions that the change log has
+//! recorded. Within an hour, they defragment a member again only if its data has shrunk by a tenth of the quota.
 
 use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, PortAnswer, quota_bytes};
 

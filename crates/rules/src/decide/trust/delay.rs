@@ -1,5 +1,7 @@
 //! The time that clients get to load other files, `ca_change_delay`. Many read them only when they start, and nothing
 //! reports when they have been restarted.
+//!
+//! Invariant: clients get this time before a CA rotation can lock them out.
 
 use crate::world::World;
 

@@ -8,6 +8,8 @@
 //! The store's content decides what following a channel means. Within a minor version the snap is upgraded as
 //! for the next one, and only if the revision differs; otherwise only the tracked channel changes. Nothing is
 //! changed if the store's answer is unreadable.
+//!
+//! Invariant: units that use the snap upgrade in order of unit number.
 
 use std::cmp::Ordering;
 

@@ -1,5 +1,8 @@
 //! The way back to green after the last event. A fault stays until a printed remedy names it, and a lost machine never
 //! returns. Hooks run until nothing changes, then the operator follows one remedy, and so on.
+//!
+//! Invariant: an operator who follows only the printed instructions ends up with a healthy cluster, and with as much
+//! data as can be recovered.
 
 use etcd_charm_ports::juju::StatusKind;
 

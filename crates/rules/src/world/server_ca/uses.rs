@@ -1,5 +1,7 @@
 //! What this unit uses the server CA for, besides being recognized by its clients. The authority is asked for nothing
 //! else, and nothing else is demanded of its answers.
+//!
+//! Invariant: the certificate provider is asked only for certificates that one of etcd's ports accepts.
 
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::world::renewal::PairState;

@@ -4,6 +4,8 @@
 //!
 //! Invariant: a notice is over only when a majority of the units has counted its days, each by its own clock. All times
 //! are Unix time, in seconds.
+//!
+//! Each notice lasts 14 days. The server CA is never dropped during another change of CAs.
 
 use std::collections::{BTreeMap, BTreeSet};
 

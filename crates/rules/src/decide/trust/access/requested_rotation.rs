@@ -1,8 +1,8 @@
 //! The start, the progress and the end of a CA rotation that `rotate-ca` has requested. The request only marks CAs as
 //! retired. The rules of [`rotation`](crate::decide::trust::rotation) then replace them, as they replace CAs that are due.
 //!
-//! Invariant: the request stays in the access list until no running server trusts a retired CA, or an old server
-//! key that the rotation replaces.
+//! Invariants: the request stays in the access list until no running server trusts a retired CA, or an old server key
+//! that the rotation replaces. After `rotate-ca`, no key that was on a unit gives access, unless the preview named it.
 
 use std::collections::BTreeSet;
 

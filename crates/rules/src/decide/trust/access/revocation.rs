@@ -1,7 +1,8 @@
 //! Ends a revoked client's open connections while the restart for that is postponed. etcd reads the revocation list
 //! only during a handshake, so the member resets its clients' connections, and only those with access can return.
 //!
-//! Invariant: a member resets its connections once for a revocation, and only after it has written the revocation list.
+//! Invariants: a member resets its connections once for a revocation, and only after it has written the revocation
+//! list. A revocation does not wait for a lost member.
 
 use super::{grants, port_trust};
 use crate::decide::Next;

@@ -2,6 +2,8 @@
 //!
 //! A unit that is down holds the change up for as long as the certificates allow, since clients that read its databag do
 //! not know the new CA.
+//!
+//! On the old certificate's last day, a CA rotation stops waiting for a member that is down.
 
 use etcd_charm_ports::tls::Bundle;
 
