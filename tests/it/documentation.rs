@@ -54,6 +54,7 @@ readings! {
         "docs/how-to/back-up.md",
         "docs/how-to/undo-a-mistake.md",
         "docs/how-to/restore.md",
+        "docs/how-to/restore-after-a-disaster.md",
         "docs/reference/etcd-backupctl.md"
     ],
     how_to_with_one_unit: [
