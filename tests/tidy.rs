@@ -254,6 +254,8 @@ fn pages_for_contributors_name_only_what_exists() {
     let mut complaints = Vec::new();
     let pages = [
         "ARCHITECTURE.md",
+        "tests/it/incidents.md",
+        "tests/known-failures.md",
         "CONTRIBUTING.md",
         "GLOSSARY.md",
         "SECURITY.md",

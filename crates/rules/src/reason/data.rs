@@ -81,7 +81,7 @@ reasons! {
         short: "etcd was restored by hand, and the charm neither manages it nor backs it up",
         help: "This unit's data has a new cluster ID, as happens after `etcdutl snapshot restore`. The charm leaves \
             etcd unchanged. If the previous cluster still has a quorum, the status also says how to rejoin that \
-            cluster. [Save a snapshot and restore it](../how-to/restore.md#after-a-restore-with-etcdutl).";
+            cluster. [Save a snapshot and restore it](../how-to/restore-after-a-disaster.md#after-a-restore-with-etcdutl).";
     NotCleared { error: String }
         Blocked: "The etcd of an earlier unit cannot be removed from this machine: {error}; {AGAIN}",
         short: "The etcd of an earlier unit cannot be removed from this machine",

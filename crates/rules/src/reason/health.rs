@@ -117,7 +117,7 @@ reasons! {
         help: "This member came back after the quorum was recovered without it, and the units of the recovered \
             cluster have since been removed. etcd stays stopped, because its data lacks the writes that those units \
             accepted. Restore newer data [from the backup store](../how-to/restore.md) or [from a \
-            snapshot](../how-to/restore.md#from-a-snapshot), or [recover the \
+            snapshot](../how-to/restore-after-a-disaster.md#from-a-snapshot), or [recover the \
             quorum](../how-to/recover-lost-quorum.md) from this unit's data.";
     AllDataLost {
         unit: UnitName = "etcd/0", application: String = "etcd", here: &'static str = "on the leader",
@@ -128,7 +128,7 @@ reasons! {
             attach-storage {unit} ID instead, which keeps the last writes too; with only a snapshot, juju \
             attach-resource {application} snapshot=FILE.gz, then {remedy}",
         short: "All data of the cluster is lost, and must be restored from storage or a backup",
-        help: "[Restore from the backup store or from a snapshot](../how-to/restore.md#when-all-data-is-lost). \
+        help: "[Restore from the backup store or from a snapshot](../how-to/restore-after-a-disaster.md#when-all-data-is-lost). \
             Prefer [detached storage](../how-to/use-storage.md) that has the data. Remove the application and deploy \
             it again only if you have no backup, snapshot or storage.";
     RestoreUnderWay { unit: UnitName = "etcd/0", remedy: Advice }

@@ -103,6 +103,6 @@ reasons! {
         help: "An upgrade failed and cannot be rolled back safely, because the cluster has already switched to the \
             new version or the charm cannot tell whether it has. All data is still there. If other members are \
             serving, replace this unit. Otherwise restore into a new application, [from the backup \
-            store](../how-to/restore.md#when-the-model-is-lost) or [from the newest \
-            snapshot](../how-to/restore.md#from-a-snapshot) in `/var/lib/etcd-charm/before-upgrade`.";
+            store](../how-to/restore-after-a-disaster.md#when-the-model-is-lost) or [from the newest \
+            snapshot](../how-to/restore-after-a-disaster.md#from-a-snapshot) in `/var/lib/etcd-charm/before-upgrade`.";
 }

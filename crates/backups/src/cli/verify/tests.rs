@@ -146,7 +146,7 @@ fn needed(source: &Source) -> BTreeSet<String> {
     names
 }
 
-/// The objects whose removal leaves a store that could be intact, as docs/limits.md says: the end of a history, and a
+/// The objects whose removal leaves a store that could be intact, as docs/reference/etcd-backupctl.md says: the end of a history, and a
 /// beginning that has expired in the original.
 fn undetectable(source: &Source) -> Vec<String> {
     let mut segments = Vec::new();
