@@ -131,7 +131,7 @@ mod full {
         set(&model, &other);
         model.settle(2);
 
-        // As the Python charm left it.
+        // As an earlier version of this charm left it.
         let before = "unit=/etc/systemd/system/etcd-release.service; sed -i '/^UMask/,/^SystemCallErrorNumber/d' $unit; \
                   systemctl daemon-reload; systemctl restart etcd-release; grep -c Protect $unit || true";
         for unit in model.units("etcd") {

@@ -3,6 +3,9 @@
 //!
 //! Read it as a runbook. The rules are tried in order, and the first one with an answer decides. After every
 //! step the world is observed again, so no rule needs to know what another has done.
+//!
+//! The modules are the rules' topics, which the code map in ARCHITECTURE.md describes. Two are not topics: `outcome` has
+//! what a rule can return, and `steady` has the test for the fast path of `update-status`.
 
 pub(crate) mod advice;
 pub mod backups;

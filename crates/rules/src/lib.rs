@@ -1,4 +1,5 @@
-//! The rules: all that the charm decides, as functions of plain data.
+//! The rules: what hooks decide, and the plans of several actions, as functions of plain data. ARCHITECTURE.md names the
+//! decisions that are made elsewhere.
 //!
 //! A [`world::World`] has everything that a run has observed, with the operator's [`options`] and the data of its
 //! [`relations`]. From that alone [`decide::next`] returns a [`step::Step`], a wait, or the [`reason::Reason`] for the
@@ -6,6 +7,8 @@
 //!
 //! This crate's `clippy.toml` forbids I/O and the clock. The one exception is [`state`], whose records read and write
 //! their own files; no rule may call those methods.
+//!
+//! `waking` decides when a unit runs between hooks. `rig` is the test rig, with the checker that sees every decision.
 #![cfg_attr(
     any(test, feature = "testing"),
     allow(

@@ -4,6 +4,9 @@
 //!
 //! Even a refused connection counts as a sign of life. The one exception to the invariant is a member that serves the
 //! other cluster after the units have split into separate clusters.
+//!
+//! `network` explains a lost quorum among running members, `symptoms` has the short forms for unhealthy members, and
+//! `wording` has the texts that several rules share.
 
 pub(crate) mod network;
 pub(crate) mod symptoms;

@@ -1,4 +1,5 @@
-//! Where the data is, and whose it is.
+//! Where the data is, and whose it is. `storage` also decides which devices are formatted, and `inherited` covers the
+//! takeover from the Python charm.
 
 pub(crate) mod deleted;
 pub(crate) mod inherited;

@@ -1,4 +1,7 @@
-//! What the unit tells operators, related applications and monitoring.
+//! What the unit tells operators and related applications: statuses, warnings, databags and the findings of actions.
+//!
+//! `collector` has the data for COS. The monitor service, the Nagios checks and the requests to other monitoring charms
+//! are in `decide/services/`. The advice about unhealthy members is in `decide/advice.rs`.
 
 pub mod application_status;
 pub mod checkup;

@@ -1,4 +1,5 @@
-//! This unit's server: its configuration, its starts, and where it listens.
+//! This unit's server: its configuration, its starts, where it listens, its defragmentation, and the end of a NOSPACE
+//! alarm.
 
 pub(crate) mod addresses;
 pub(crate) mod blame;

@@ -86,8 +86,8 @@ impl Notice {
     }
 }
 
-/// What one unit publishes about its port trust. It is empty until the unit has the files, and for units of an earlier
-/// charm.
+/// What one unit publishes about its port trust. It is empty until the unit has the files, and for units of the Python
+/// charm or of a version before 0.2.0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct UnitPortTrust {

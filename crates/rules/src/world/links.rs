@@ -1,9 +1,9 @@
 //! The raft connections between the members, as their metrics report them. Invariant: a link that neither of its ends
 //! has reported on is neither broken nor known to work.
 //!
-//! A member stops only if these links show that the others keep a quorum among themselves, and only if it can open new
-//! connections to their peer ports. The exceptions are an address that a machine has lost, and a new address at which a
-//! member will listen only after its own restart.
+//! A member stops only if the others keep a quorum among themselves, and only if it can open new connections to their
+//! peer ports. The exceptions are an address that a machine has lost, and a new address at which a member will listen
+//! only after its own restart. If the metrics cannot be read, the members' health alone stands for their links.
 
 use std::collections::{BTreeMap, BTreeSet};
 
