@@ -107,7 +107,7 @@ fn has_own_user(data: &DataDirectory) -> Outcome {
         )),
         DataOwner::Root => Outcome::Warn(
             "it belongs to root, because etcd runs as root in its snap or sandbox, which a refresh back \
-             to an earlier charm needs; kube-bench fails this check, but do not change the owner"
+             to an earlier version needs; kube-bench fails this check, but do not change the owner"
                 .to_owned(),
         ),
         DataOwner::Other(id) => {
