@@ -43,7 +43,7 @@ $(error name the test: make test-one TEST=NAME)
 endif
 
 .PHONY: help setup machines charm dist sim image quick demo format lint unit check doc test test-all test-rest
-.PHONY: integration test-one test-versions test-full released faults deny advisories fuzz release-check bench clean
+.PHONY: integration test-one test-versions test-full released faults deny advisories fuzz release-check bench compare clean
 # Each target needs the processors for itself, and set-up comes first.
 .NOTPARALLEL:
 MAKEFLAGS += --no-print-directory
@@ -177,6 +177,10 @@ release-check: ## run the checks for a release: the dependency checks, make test
 bench: machines needs-bench sim ## measure deployments, backups, restores, the impact on clients, memory and size (BENCH=footprint runs one part)
 	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)
 	@scripts/bench $(BENCH)
+
+compare: needs-integration ## time this charm and the Python charm on your Juju controller (OTHER=./other.charm names another charm; COMPARE=--help lists more)
+	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)
+	@JUJU='$(or $(JUJU),juju)' .cache/python/bin/python -B scripts/compare '$(or $(OTHER),etcd)' $(COMPARE)
 
 # The image for booted machines belongs to root.
 clean: ## remove everything built or downloaded

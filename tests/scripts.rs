@@ -123,7 +123,8 @@ struct Pages(Machine);
 impl Pages {
     fn new() -> Pages {
         let pages = Pages(Machine::with(&[]));
-        pages.reset();
+        let copy = format!("cp -r --parents scripts README.md docs/figures.md {}", pages.folder().display());
+        assert!(pages.0.run(&copy).is_success);
         pages
     }
 
@@ -131,18 +132,9 @@ impl Pages {
         self.0.0.path()
     }
 
-    fn reset(&self) {
-        let files = "scripts README.md docs/figures.md docs/failed-scenarios.tsv";
-        let copy = format!("cp -r --parents {files} {}", self.folder().display());
-        assert!(self.0.run(&copy).is_success);
-    }
-
     fn text(&self) -> String {
         let read = |page| fs::read_to_string(self.folder().join(page)).unwrap();
-        let text = read("README.md") + &read("docs/figures.md");
-        // A reader sees the failures as a part of the figure before them.
-        let joint = |target| format!("<!-- end --><!-- measured: failures of make {target} -->");
-        text.replace(&joint("faults"), "").replace(&joint("bench"), "")
+        read("README.md") + &read("docs/figures.md")
     }
 
     /// Returns the pages' new text. A partial run has an empty description.
@@ -156,47 +148,21 @@ impl Pages {
 }
 
 #[test]
-fn a_repeated_scenario_replaces_only_its_own_result() {
+fn figures_are_published_once_the_latest_run_of_every_scenario_has_passed() {
     let pages = Pages::new();
     let record = |rows, description| pages.record("faults", rows, description);
     let original = pages.text();
     assert_eq!(record("a::one\t5\t0\n", ""), original, "there is no complete run yet");
 
     let complete = "a::one\t100\t0\na::two\t7\t0\na::two\tFAILED\na::three\tFAILED\n";
-    assert!(record(complete, "some-run").contains(">0 of 107 in 2 scenarios; 2 scenarios FAILED<"));
-    assert!(record("a::two\t20\t0\n", "").contains(">0 of 120 in 2 scenarios; 1 scenario FAILED;"));
-    assert!(record("a::three\t3\t0\n", "").contains(">0 of 123 in 3 scenarios; 2 scenarios failed, and"));
-    assert!(record("a::one\tFAILED\n", "").contains(">0 of 23 in 2 scenarios; 1 scenario FAILED;"));
+    assert_eq!(record(complete, "some-run"), original);
+    assert_eq!(record("a::two\t20\t0\n", ""), original, "another scenario has still to pass");
+    let published = record("a::three\t3\t0\n", "");
+    assert!(published.contains(">0 of 123 in 3 scenarios<") && published.contains(">some-run<"));
 
-    pages.reset();
-    assert_eq!(record("a::one\t5\t0\n", ""), original, "the pages show another run");
-}
-
-#[test]
-fn the_figures_say_which_scenarios_failed_before_they_passed() {
-    let pages = Pages::new();
-    let record = |rows, description| pages.record("faults", rows, description);
-    assert!(record("a::one\t1\t0\n", "clean-run").contains(">clean-run<"));
-    let complete = "a::one\t100\t0\na::two\tFAILED\na::three\tFAILED\n";
-    assert!(record(complete, "some-run").contains(">some-run; 2 scenarios FAILED<"));
-    let one_fixed = ">some-run; 1 scenario FAILED; 1 scenario failed, and passed after a fix<";
-    assert!(record("a::two\t20\t0\n", "").contains(one_fixed));
-    let all_fixed =
-        ">some-run; 1 scenario passed, and ran again later; 2 scenarios failed, and passed after a fix<";
-    assert!(record("a::three\t3\t0\na::one\t90\t0\n", "").contains(all_fixed));
-    assert!(record("a::one\t1\t0\n", "next-run").contains(">next-run<"));
-}
-
-#[test]
-fn another_checkout_records_only_that_a_failed_scenario_has_passed() {
-    let pages = Pages::new();
-    let record = |rows, description| pages.record("faults", rows, description);
-    let published = record("a::one\t100\t0\na::two\tFAILED\na::three\tFAILED\n", "some-run");
-    fs::remove_dir_all(pages.folder().join("target")).unwrap();
-
-    assert_eq!(record("a::one\tFAILED\na::two\t7\t0\na::two\tFAILED\na::four\t1\t0\n", ""), published);
-    let one_fixed = ">0 of 100 in 1 scenarios; 1 scenario FAILED; 1 scenario failed, and passed after a fix<";
-    assert!(record("a::two\t20\t0\n", "").contains(one_fixed));
+    assert_eq!(record("a::one\tFAILED\na::without_writes\tFAILED\n", ""), published);
+    assert!(record("a::one\t1\t0\na::without_writes\tPASSED\n", "").contains(">0 of 24 in 3 scenarios<"));
+    assert!(record("a::one\t2\t0\n", "next-run").contains(">0 of 2 in 1 scenarios<"));
 }
 
 #[test]
@@ -207,10 +173,9 @@ fn a_repeated_benchmark_keeps_its_place_in_a_shared_table() {
         String::from_iter(lines.map(|line| format!("{test}\t{line}\n")))
     };
     let complete = table("a", "| a 1 |") + "b\tFAILED\n" + &table("c", "| c 1 |");
-    assert!(pages.record("bench", &complete, "some-run").contains("| a 1 |\n| c 1 |\n"));
+    pages.record("bench", &complete, "some-run");
     let text = pages.record("bench", &table("b", "| b 2 |"), "");
     assert!(text.contains("| a 1 |\n| b 2 |\n| c 1 |\n"), "{text}");
-    assert!(text.contains(">some-run; 1 scenario failed, and passed after a fix<"), "{text}");
 }
 
 #[test]
