@@ -44,7 +44,6 @@ pub mod fuzzing;
 pub mod monitor;
 mod moving_in;
 pub mod observe;
-mod previous_release;
 pub mod publish;
 pub mod reconcile;
 mod sealing;

@@ -125,6 +125,14 @@ fn take_snapshots(from: &Path, to: &Path) {
     }
 }
 
+/// Versions up to 0.8.0 cached Juju's responses in a file whose keys the services could read. After a failure, the next
+/// hook tries again.
+pub(crate) fn delete_old_cache() {
+    if let Err(error) = files::remove_if_exists("/run/etcd-charm.answers") {
+        tracing::debug!(%error, "could not delete an earlier release's cache");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::{PermissionsExt as _, symlink};

@@ -48,7 +48,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
         hook.skip();
         return Ok(());
     }
-    crate::previous_release::prepare_step_back(context);
+    crate::moving_in::delete_old_cache();
     crate::moving_in::move_in()?;
     act::clean_up_killed_defragmentation().await;
     if event.is_check() {

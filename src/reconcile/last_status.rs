@@ -10,7 +10,6 @@ const FILE: &str = "/run/etcd-charm.last-status";
 /// quotes it even if it is outdated.
 pub fn remember(status: &LastStatus) {
     log_change(status);
-    crate::previous_release::write_marker();
     let record = serde_json::to_vec(status).unwrap_or_default();
     if let Err(error) = files::write_atomic(FILE, &record, 0o600) {
         tracing::debug!(%error, "could not record the status");

@@ -257,31 +257,21 @@ fn a_configured_store_replaces_the_built_in_one_and_none_turns_it_off() {
 mod long {
     use super::*;
     use crate::sim::{given, released_charm};
+    use crate::versions::PREVIOUS_RELEASE;
 
     /// The last release without a built-in store.
-    const PREVIOUS_RELEASE: &str = "0.11.0";
+    const WITHOUT_STORE: &str = "0.11.0";
 
     fn refresh(model: &Model, charm: &std::path::Path) {
         model.run(&["refresh", "etcd", "--path", &charm.display().to_string()]);
         model.settle(1);
     }
 
-    /// Asserts that the running charm's `etcd-backupctl` restores `state early` from the store's files. The charm's
-    /// locks may have added revisions after this one.
-    fn assert_files_restore(model: &Model, revision: &str) {
-        model.shell(UNIT, "cp /var/lib/juju/agents/unit-etcd-0/charm/dispatch /root/etcd-backupctl");
-        assert_eq!(model.shell(UNIT, &format!("/root/etcd-backupctl get {STORE} --key state")), "early");
-        model.shell(UNIT, &format!("/root/etcd-backupctl restore {STORE} --output /root/s.db"));
-        let status = model.shell(UNIT, "/snap/etcd/current/bin/etcdutl snapshot status /root/s.db -w json");
-        let status: Value = serde_json::from_str(&status).unwrap();
-        assert!(status["revision"].as_u64().unwrap() >= revision.parse().unwrap(), "{status}");
-    }
-
     #[test]
     fn a_refresh_starts_no_store_and_no_compaction() {
         let model = &Model::new(PRESENT);
         let internal = ["--config", "certificate_authority=internal"];
-        model.deploy_etcd_from(&released_charm(PREVIOUS_RELEASE), "etcd", 1, &internal);
+        model.deploy_etcd_from(&released_charm(WITHOUT_STORE), "etcd", 1, &internal);
         model.settle(1);
         let server = model.server_pid(UNIT);
         refresh(model, &given("ETCD_CHARM"));
@@ -293,16 +283,16 @@ mod long {
     }
 
     #[test]
-    fn the_store_resumes_with_its_history_after_a_step_back_and_forward() {
+    fn the_store_keeps_recording_through_a_step_back_and_forward() {
         let model = &cluster(PRESENT, 1, &[]);
         model.settle(1);
         await_health(model, UNIT, "ok");
         let early = store(model, "state early");
         refresh(model, &released_charm(PREVIOUS_RELEASE));
-        model.shell(UNIT, "! systemctl is-active etcd-backup");
-        assert_eq!(model.get(UNIT, "state"), "early");
-        assert_files_restore(model, &early);
-        let meanwhile = put(model, "state meanwhile");
+        let meanwhile = store(model, "state meanwhile");
+        assert_eq!(checked(model, UNIT, &[&format!("revision={early}")]), Ok(early.clone()));
+        let waker = || model.shell(UNIT, "systemctl is-active etcd-waker; true");
+        wait_until("the waking service to remove itself", || waker() != "active\n");
         refresh(model, &given("ETCD_CHARM"));
         let later = store(model, "state later");
         for revision in [early, meanwhile, later] {
