@@ -256,7 +256,8 @@ mod long {
         model.check_all().settle(3);
         assert!(database_mib(model, UNIT) >= UNUSED_MIB, "the window has tried the member twice");
         assert!(model.shown(UNIT).contains("not defragmented in defrag_window: cannot defragment etcd/1"));
-        model.reset("defrag_window").settle(3);
+        // After a reset, Juju 4.0 would run no hook when the window is set again.
+        model.configure("defrag_window=").settle(3);
         model.shell(UNIT, &format!("rm {LAST_ATTEMPT}"));
 
         let held = hold_in_window(model);
