@@ -83,6 +83,8 @@ fn a_snapshot_becomes_a_new_cluster(kind: Kind) {
 }
 
 fn a_full_disk_is_told_first(model: &Model, unit: &str) {
+    // A drill that ended after the disk was filled would free the space of its temporary etcd.
+    model.await_listing(unit, "last drill passed", |_| true);
     model.run(&["lab", "fill-disk", unit, "--free", "60000"]);
     let told = model.failing_action(unit, &["restore"]);
     assert!(told.contains("MiB for which this unit has space; free some disk space"), "{told}");
