@@ -267,6 +267,17 @@ mod long {
         model.settle(1);
     }
 
+    /// Asserts that the running charm's `etcd-backupctl` restores `state early` from the store's files. The charm's
+    /// locks may have added revisions after this one.
+    fn assert_files_restore(model: &Model, revision: &str) {
+        model.shell(UNIT, "cp /var/lib/juju/agents/unit-etcd-0/charm/dispatch /root/etcd-backupctl");
+        assert_eq!(model.shell(UNIT, &format!("/root/etcd-backupctl get {STORE} --key state")), "early");
+        model.shell(UNIT, &format!("/root/etcd-backupctl restore {STORE} --output /root/s.db"));
+        let status = model.shell(UNIT, "/snap/etcd/current/bin/etcdutl snapshot status /root/s.db -w json");
+        let status: Value = serde_json::from_str(&status).unwrap();
+        assert!(status["revision"].as_u64().unwrap() >= revision.parse().unwrap(), "{status}");
+    }
+
     #[test]
     fn a_refresh_starts_no_store_and_no_compaction() {
         let model = &Model::new(PRESENT);
@@ -289,6 +300,8 @@ mod long {
         await_health(model, UNIT, "ok");
         let early = store(model, "state early");
         refresh(model, &released_charm(PREVIOUS_RELEASE));
+        assert_eq!(model.get(UNIT, "state"), "early");
+        assert_files_restore(model, &early);
         let meanwhile = store(model, "state meanwhile");
         assert_eq!(checked(model, UNIT, &[&format!("revision={early}")]), Ok(early.clone()));
         let waker = || model.shell(UNIT, "systemctl is-active etcd-waker; true");
