@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::snapshots::RECORDS;
-use super::{BACKUPS, COLUMNS, NO_BUILT_IN_STORE, figure, row, tell, with_memory};
+use super::{BACKUPS, COLUMNS, NO_BUILT_IN_STORE, row, tell, with_memory};
 use crate::PRESENT;
 use crate::backups::cluster;
 use crate::sim::{Bucket, Model, S3};
@@ -39,10 +39,7 @@ const RESTORE: &str = "s3 $url/backups/by-hand.db.zst | zstd -qd > by-hand.db; \
 
 #[test]
 fn a_large_database_is_timed_beside_the_same_work_by_hand() {
-    let rows = full_backups(2048);
-    headline("full backup of 2 GiB", &rows[0]);
-    headline("restore of 2 GiB", &rows[1]);
-    tell(BACKUPS, &COLUMNS, &rows);
+    tell(BACKUPS, &COLUMNS, &full_backups(2048));
 }
 
 /// One unit with room for a database of several GiB, and no backup store yet.
@@ -78,12 +75,6 @@ pub fn seconds<T>(work: impl FnOnce() -> T) -> f64 {
 pub fn service_peak_mib(model: &Model) -> f64 {
     let line = "awk '/VmHWM/ { print $2 }' /proc/$(systemctl show -p MainPID --value etcd-backup)/status";
     model.shell(UNIT, line).trim().parse::<f64>().unwrap() / 1024.0
-}
-
-/// Adds the two figures of a row to the results, as `NAME` and `NAME, beside`.
-fn headline(name: &str, row: &[String]) {
-    figure(name, &row[1]);
-    figure(&format!("{name}, beside"), &row[2]);
 }
 
 /// After a restore the service would take a backup beside the next run.

@@ -41,12 +41,6 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(900);
 /// many runs.
 const RUNS: usize = 3;
 
-/// The operations that the README shows.
-const DEFRAGMENTATION: &str = "`defrag_window`";
-const DEFRAGMENTATION_BY_HAND: &str = "baseline: `etcdctl defrag --cluster`";
-const ROLLING_RESTART: &str = "rolling restart";
-const ROLLING_RESTART_BY_HAND: &str = "baseline: rolling restart by hand";
-
 /// Restarts a member without the startup check, which etcd leaves off by default, and waits until it is healthy.
 const RESTART_WITH_DEFAULTS: &str =
     "set -e; . /etc/profile.d/etcd.sh; config=/var/snap/etcd/common/etcd.conf.yml
@@ -92,16 +86,12 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     bench.measure("drill", || drop(model.run_action(&unit, &["verify-backup"])));
     for run in 1..=RUNS {
         let change = format!("snapshot_count={}", 10_000 + run);
-        bench.measure(ROLLING_RESTART, || await_healthy(model.configure(&change), 3));
+        bench.measure("rolling restart", || await_healthy(model.configure(&change), 3));
         let unit = leader();
-        bench.measure(ROLLING_RESTART_BY_HAND, || restart_by_hand(model, &unit));
+        bench.measure("baseline: rolling restart by hand", || restart_by_hand(model, &unit));
     }
     bench.measure("a fourth unit joins", || await_healthy(model.add_units(1), 4));
     table.publish("impact");
-    figure("defragmentation", &table.headline(DEFRAGMENTATION));
-    figure("defragmentation, beside", &table.headline(DEFRAGMENTATION_BY_HAND));
-    figure("rolling restart", &table.headline(ROLLING_RESTART));
-    figure("rolling restart, beside", &table.headline(ROLLING_RESTART_BY_HAND));
 }
 
 struct Bench<'a> {
@@ -122,10 +112,10 @@ impl<'a> Bench<'a> {
         let model = self.model;
         self.add_unused_space();
         self.measure("idle", || std::thread::sleep(IDLE_TIME));
-        self.measure(DEFRAGMENTATION, || defragment_on_schedule(model));
+        self.measure("`defrag_window`", || defragment_on_schedule(model));
         assert!(have_all_files_shrunk(model), "a member has received a fragmented file");
         model.reset("defrag_window").wait_idle("etcd");
-        self.measure(DEFRAGMENTATION_BY_HAND, || {
+        self.measure("baseline: `etcdctl defrag --cluster`", || {
             model.etcdctl(FIRST_UNIT, "--command-timeout=5m defrag --cluster");
         });
     }

@@ -48,13 +48,9 @@ impl Operation {
     }
 
     fn range(&self, figure: impl Fn(&Run) -> u64) -> String {
-        self.range_as(figure, |figure| figure.to_string())
-    }
-
-    fn range_as(&self, figure: impl Fn(&Run) -> u64, show: fn(u64) -> String) -> String {
-        let lowest = show(self.runs.iter().map(&figure).min().unwrap());
-        let highest = show(self.runs.iter().map(&figure).max().unwrap());
-        if lowest == highest { lowest } else { format!("{lowest} to {highest}") }
+        let lowest = self.runs.iter().map(&figure).min().unwrap();
+        let highest = self.runs.iter().map(&figure).max().unwrap();
+        if lowest == highest { lowest.to_string() } else { format!("{lowest} to {highest}") }
     }
 }
 
@@ -70,15 +66,5 @@ impl Table {
         let headings = FIGURES.map(|(heading, _)| heading);
         let columns = [&["operation", "duration (s)"][..], &headings, &["peak memory (MiB)"]].concat();
         tell(name, &columns, &Vec::from_iter(self.operations.iter().map(Operation::row)));
-    }
-
-    /// An operation's figures for the README.
-    pub fn headline(&self, name: &str) -> String {
-        let operation = self.operations.iter().find(|operation| operation.name == name).unwrap();
-        let duration_s = operation.range(|run| run.duration_s);
-        let failed = operation.range(|run| run.client_figure("failed"));
-        let in_seconds = |ms| format!("{:.1}", ms as f64 / 1000.0);
-        let longest_s = operation.range_as(|run| run.client_figure("max_ms"), in_seconds);
-        format!("{duration_s} s, failed requests: {failed}, longest wait: {longest_s} s")
     }
 }
