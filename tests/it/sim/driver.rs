@@ -131,7 +131,13 @@ impl Model {
         let status = ask(&["status"]);
         let steps = excerpt(&ask(&["debug-log", "--replay", "--level", "INFO"]));
         let name = self.home.path().file_name().unwrap_or_default().to_string_lossy();
-        let log = ask(&["debug-log", "--replay"]);
+        let mut log = ask(&["debug-log", "--replay"]);
+        // Only etcd's own log shows its elections, and what a slow shutdown has waited for.
+        let model: Value = serde_json::from_str(&ask(&["status", "--format", "json"])).unwrap_or_default();
+        for machine in model["machines"].as_object().into_iter().flat_map(|machines| machines.keys()) {
+            let journal = ask(&["ssh", machine, "timeout 10 journalctl -u snap.etcd.etcd -o cat -n 3000"]);
+            log.extend(["\netcd's log on machine ", machine, ":\n", &journal]);
+        }
         let place = failure::save_log(&name, &format!("{status}\n{log}"));
         format!("the model's status:\n{status}\nits last steps:\n{steps}\n{place}")
     }
