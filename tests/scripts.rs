@@ -122,7 +122,7 @@ struct Pages(Machine);
 
 impl Pages {
     fn new() -> Pages {
-        let pages = Pages(Machine::with(&[]));
+        let pages = Pages(Machine::with(&[("cargo", "echo etcd-charm@2.0.0")]));
         let copy = format!("cp -r --parents scripts README.md docs/figures.md {}", pages.folder().display());
         assert!(pages.0.run(&copy).is_success);
         pages
@@ -140,6 +140,7 @@ impl Pages {
     /// Returns the pages' new text. A partial run has an empty description.
     fn record(&self, target: &str, rows: &str, description: &str) -> String {
         fs::write(self.folder().join("rows"), rows).unwrap();
+        let description = if description.is_empty() { String::new() } else { format!("'{description}'") };
         let command = format!("scripts/record-figures {target} rows {description}");
         let ended = self.0.run(&format!("cd {} && CARGO_TARGET_DIR= {command}", self.folder().display()));
         assert!(ended.is_success, "{}", ended.said);
@@ -155,14 +156,22 @@ fn figures_are_published_once_the_latest_run_of_every_scenario_has_passed() {
     assert_eq!(record("a::one\t5\t0\n", ""), original, "there is no complete run yet");
 
     let complete = "a::one\t100\t0\na::two\t7\t0\na::two\tFAILED\na::three\tFAILED\n";
-    assert_eq!(record(complete, "some-run"), original);
+    assert_eq!(record(complete, "2.0.0, some run"), original);
     assert_eq!(record("a::two\t20\t0\n", ""), original, "another scenario has still to pass");
     let published = record("a::three\t3\t0\n", "");
-    assert!(published.contains(">0 of 123 in 3 scenarios<") && published.contains(">some-run<"));
+    assert!(published.contains(">0 of 123 in 3 scenarios<") && published.contains(">2.0.0, some run<"));
 
     assert_eq!(record("a::one\tFAILED\na::without_writes\tFAILED\n", ""), published);
     assert!(record("a::one\t1\t0\na::without_writes\tPASSED\n", "").contains(">0 of 24 in 3 scenarios<"));
-    assert!(record("a::one\t2\t0\n", "next-run").contains(">0 of 2 in 1 scenarios<"));
+    assert!(record("a::one\t2\t0\n", "2.0.0, next run").contains(">0 of 2 in 1 scenarios<"));
+}
+
+#[test]
+fn a_repeated_scenario_is_not_merged_into_the_run_of_an_earlier_version() {
+    let pages = Pages::new();
+    let original = pages.text();
+    pages.record("faults", "a::one\t100\t0\na::two\tFAILED\n", "1.0.0, some run");
+    assert_eq!(pages.record("faults", "a::two\t20\t0\n", ""), original);
 }
 
 #[test]
@@ -173,7 +182,7 @@ fn a_repeated_benchmark_keeps_its_place_in_a_shared_table() {
         String::from_iter(lines.map(|line| format!("{test}\t{line}\n")))
     };
     let complete = table("a", "| a 1 |") + "b\tFAILED\n" + &table("c", "| c 1 |");
-    pages.record("bench", &complete, "some-run");
+    pages.record("bench", &complete, "2.0.0, some run");
     let text = pages.record("bench", &table("b", "| b 2 |"), "");
     assert!(text.contains("| a 1 |\n| b 2 |\n| c 1 |\n"), "{text}");
 }
