@@ -146,19 +146,20 @@ reasons! {
             restore the data there; if the data is lost for good, remove this unit and add another",
         short: "etcd.conf.yml says that etcd's data is in {place}, but nothing is there"
             | "etcd.conf.yml says that etcd's data is in a directory that is empty",
-        help: "The file specifies a custom `data-dir` or `wal-dir`, and that directory is empty or not mounted.";
+        help: "The file specifies a custom `data-dir` or `wal-dir`, and that directory is empty or not mounted. \
+            [Stop the charm's repairs](../how-to/reboot.md#work-on-etcds-files) before you copy data there.";
     OnlyInUsualPlace { place: String = "/srv/etcd", keys: &'static str = "data-dir" }
         Blocked: "etcd.conf.yml says that etcd's data is in {place}, but nothing is there, while {DATA} \
             holds data: move the data to the configured location, or correct {keys} in etcd.conf.yml",
         short: "etcd.conf.yml says that etcd's data is in {place}, but it is in the default directory"
             | "etcd.conf.yml says that etcd's data is in a directory that is empty",
-        help: "";
+        help: "[Stop the charm's repairs](../how-to/reboot.md#work-on-etcds-files) before you move the data.";
     NewerInUsualPlace { place: String = "/srv/etcd", keys: &'static str = "data-dir" }
         Blocked: "etcd.conf.yml says that etcd's data is in {place}, but the data in {DATA} is newer: etcd \
             stays stopped; correct {keys} in etcd.conf.yml, or move {DATA}/member away",
         short: "etcd.conf.yml says that etcd's data is in {place}, but newer data is elsewhere"
             | "etcd.conf.yml says that etcd's data is in one directory, but another has newer data",
-        help: "";
+        help: "[Stop the charm's repairs](../how-to/reboot.md#work-on-etcds-files) before you move the data.";
     NotMovedHome { place: String = "/srv/etcd", why: String }
         Blocked: "etcd's data is in {place} and was not moved to {DATA}: {why}; {AGAIN}",
         short: "etcd's data is in {place} and was not moved to {DATA}" | "etcd's data was not moved to {DATA}",
