@@ -24,16 +24,12 @@ fn during_an_election(model: &Model, action: &str) -> Value {
     let units = model.units("etcd");
     let leader = model.raft_leader(&units);
     let follower = units.iter().find(|unit| **unit != leader).unwrap();
-    let term = || {
-        let answer: Value = serde_json::from_str(&model.etcdctl(&leader, "get any -w json")).unwrap();
-        answer["header"]["raft_term"].as_u64().unwrap()
-    };
-    let term_before = term();
+    let term_before = model.raft_term(&leader);
     model.harm(follower, &format!("kill -STOP {SERVER_PID}"));
     let mut thaw = model.watch(follower, &format!("sleep {FROZEN_S}; kill -CONT {SERVER_PID}"));
     let (results, _) = model.action(&leader, &[action]);
     assert!(thaw.wait().unwrap().success());
-    assert!(term() > term_before, "there was no election");
+    assert!(model.raft_term(&leader) > term_before, "there was no election");
     results
 }
 

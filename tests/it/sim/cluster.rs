@@ -241,6 +241,13 @@ impl Model {
         self.etcdctl(unit, &format!("get {key} --print-value-only")).trim().to_owned()
     }
 
+    /// The current raft term, read on this unit. Every change of the raft leader increases it.
+    #[track_caller]
+    pub fn raft_term(&self, unit: &str) -> u64 {
+        let answer: Value = serde_json::from_str(&self.etcdctl(unit, "get any -w json")).unwrap();
+        answer["header"]["raft_term"].as_u64().unwrap()
+    }
+
     /// The sorted ids of all members, as this unit lists them.
     pub fn member_ids(&self, unit: &str) -> Vec<String> {
         ids_in(&self.etcdctl(unit, "member list"))

@@ -113,20 +113,29 @@ impl<'a> Kubernetes<'a> {
 
     /// Acts as a slow control plane: restarts the API server this long after each change of the relation's
     /// credentials, until it has the current ones and `is_over`. Fails the test if the API server refuses a write
-    /// outside those restarts. Returns their number.
+    /// outside those restarts, except for one that times out at each change of the raft leader. Returns the number
+    /// of restarts.
     pub fn follow_relation(&mut self, lag: Duration, members: usize, is_over: impl Fn() -> bool) -> usize {
         let differ =
             "for file in ca.crt client.crt client.key; do cmp -s $file kubernetes/$file || echo $file; done";
         let model = self.model;
         let has_changed = || !model.shell(UNIT, &format!("cd {DATA} && {differ}")).is_empty();
         for restarts in 0..RESTARTS_MAX {
+            let term_before = model.raft_term("etcd/0");
             let before = self.refusals();
             wait_until("other credentials, or the end", || has_changed() || is_over());
             let is_due = has_changed();
             if is_due {
                 std::thread::sleep(lag);
             }
-            assert_eq!(&self.refusals()[before.len()..], "", "refused after {restarts} restarts");
+            // While raft transfers leadership, it drops the writes that followers forward, and nobody answers them.
+            let refused = &self.refusals()[before.len()..];
+            let elections = model.raft_term("etcd/0") - term_before;
+            let are_timeouts = refused.lines().all(|line| line.ends_with("timed out"));
+            assert!(
+                are_timeouts && refused.lines().count() as u64 <= elections,
+                "refused after {restarts} restarts, during {elections} elections:\n{refused}"
+            );
             if !is_due {
                 return restarts;
             }

@@ -84,7 +84,8 @@ def write():
             try:
                 key, revision = server.create(name)
             except FAILURES as error:
-                if str(error) != last_refusal:
+                # Each timeout is noted, so that a test can tell one dropped write from an outage.
+                if isinstance(error, TimeoutError) or str(error) != last_refusal:
                     print(f"{time.monotonic() - begun:.1f} s: {url}: {error}", file=sys.stderr, flush=True)
                 last_refusal = str(error)
             else:
