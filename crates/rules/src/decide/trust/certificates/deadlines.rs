@@ -9,6 +9,7 @@ use etcd_charm_ports::tls::Bundle;
 
 use super::ca_rotation;
 use super::client_time::{BEFORE_EXPIRY_S, Round};
+use crate::decide::server::addresses;
 use crate::decide::trust::rotation::{trusts, who_does_not};
 use crate::relations::access::CaGeneration;
 use crate::relations::port_trust::{Anchor, Trust};
@@ -51,6 +52,10 @@ pub(super) fn is_servers_last_chance(w: &World) -> bool {
 
 /// Whether the server takes its new certificate now, whatever the other units and the client pair wait for.
 pub(super) fn server_switches_now(w: &World, round: &Round<'_>) -> bool {
+    // The others load the new CA only by restarting, which they do not do while this member is cut off.
+    if addresses::is_cut_off_until_certificate(w) && !members_use_server_ca(w) {
+        return true;
+    }
     let is_useless = w.host.issued_server().is_some_and(|server| !server.is_valid(w.now_s));
     is_servers_last_chance(w) && (is_useless || round.wait_for_clients(w).is_none())
 }

@@ -1,5 +1,6 @@
 //! Single decisions during a change of the server CA. `rig::access` plays whole changes.
 
+use etcd_charm_ports::etcd::host_of;
 use etcd_charm_ports::tls::{Authority, Request, Validity};
 
 use super::*;
@@ -39,6 +40,43 @@ fn a_member_that_publishes_nothing_stops_the_change() {
     );
     w.peers.units.remove(&etcd2);
     assert_eq!(rotate(&w), None, "its member is still there");
+}
+
+/// Unit 0 of three has a new peer address, and a certificate for it from a CA that the others do not trust yet.
+fn moved_during_a_change() -> World {
+    let mut w = settled(0, &three());
+    w.server_ca.answer = ServerCaReply::Usable(of_other());
+    w.host.tls.certificates.as_mut().unwrap().trusted = authority().union(&other()).sorted();
+    w.host.tls.port_trust.record.trust.insert(Anchor::ServerCaForClients);
+    w.addresses.peer = Some("10.0.7.7".to_owned());
+    w.addresses.all = ["10.0.7.7".to_owned()].into();
+    w
+}
+
+#[test]
+fn a_member_that_has_lost_its_address_takes_the_new_server_certificate_at_once() {
+    let w = moved_during_a_change();
+    let Some(Next::Do(Step::WriteCredentials(new))) = rotate(&w) else { panic!("{:?}", rotate(&w)) };
+    assert_eq!(new.server_certificate, of_other().server_certificate);
+    assert_eq!(new.shared, credentials().shared, "the others do not trust the new client pair yet");
+}
+
+#[test]
+fn a_moved_member_keeps_its_certificate_while_members_connect_with_server_certificates() {
+    let mut w = moved_during_a_change();
+    w.host.tls.port_trust.record.trust.insert(Anchor::ServerCaForMembers);
+    assert_eq!(rotate(&w), None);
+}
+
+#[test]
+fn a_member_that_still_has_its_old_address_waits_for_the_others() {
+    let mut w = moved_during_a_change();
+    let old = host_of(&w.registered_peer_url().unwrap()).to_owned();
+    w.addresses.unlisted_peer = Some(old.clone());
+    assert_eq!(rotate(&w), None);
+    w.addresses.unlisted_peer = None;
+    w.addresses.all.insert(old);
+    assert_eq!(rotate(&w), None);
 }
 
 /// Its disk is full, and the others only see that it does not trust the new CA.
