@@ -53,6 +53,11 @@ impl World {
         self.own_entry(self.members()?)?.peer_urls.first().cloned()
     }
 
+    /// This unit's peer URL in the last known list of members, which needs no quorum.
+    pub fn last_known_peer_url(&self) -> Option<String> {
+        self.own_entry(self.last_known())?.peer_urls.first().cloned()
+    }
+
     /// This member serves, when asked directly.
     pub fn is_healthy(&self, member: MemberId) -> bool {
         self.etcd.health.get(&member) == Some(&Health::Healthy)

@@ -11,8 +11,7 @@ use crate::world::{Service, World};
 /// Whether this member and all others have left the addresses at which the cluster knows them. Registering a new
 /// address takes a quorum, so waiting does not help.
 pub(crate) fn have_all_moved(w: &World) -> bool {
-    let registered = w.own_entry(w.last_known()).and_then(|own| own.peer_urls.first().cloned());
-    let Some(own_url) = registered.or(w.own_record().peer_url) else { return false };
+    let Some(own_url) = w.last_known_peer_url().or(w.own_record().peer_url) else { return false };
     let has_moved = |unit: &UnitName| {
         let contact = w.contact(&unit.member_name());
         contact.is_some_and(|contact| contact.answers_elsewhere && contact.is_peer_port_closed())

@@ -47,8 +47,8 @@ pub(crate) fn awaited_certificate(w: &World) -> Option<Reason> {
 /// Whether this member is cut off until it has a new certificate, because its machine has lost the registered address.
 pub(crate) fn is_cut_off_until_certificate(w: &World) -> bool {
     // No quorum confirms the members if several of them have moved.
-    let Some(url) = w.own_entry(w.last_known()).and_then(|own| own.peer_urls.first()) else { return false };
-    let registered = host_of(url);
+    let Some(url) = w.last_known_peer_url() else { return false };
+    let registered = host_of(&url);
     let is_kept =
         w.addresses.all.contains(registered) || w.addresses.unlisted_peer.as_deref() == Some(registered);
     !is_kept && awaits_certificate(w, &w.addresses.peer)
