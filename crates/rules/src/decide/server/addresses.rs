@@ -44,8 +44,12 @@ pub(crate) fn awaited_certificate(w: &World) -> Option<Reason> {
     Some(CertificateReason::NewAddress { authority: authority.to_owned(), address: address.clone() }.into())
 }
 
-/// Whether this member is cut off until it has a new certificate, because its machine has lost the registered address.
+/// Whether this member is cut off from the others until it has a new certificate, because its machine has lost the
+/// registered address.
 pub(crate) fn is_cut_off_until_certificate(w: &World) -> bool {
+    if w.last_known().len() < 2 {
+        return false;
+    }
     // No quorum confirms the members if several of them have moved.
     let Some(url) = w.last_known_peer_url() else { return false };
     let registered = host_of(&url);

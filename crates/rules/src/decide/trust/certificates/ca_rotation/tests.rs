@@ -4,6 +4,7 @@ use etcd_charm_ports::etcd::host_of;
 use etcd_charm_ports::tls::{Authority, Request, Validity};
 
 use super::*;
+use crate::decide::server::addresses;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::Pair;
 use crate::rig::worlds::{authority, credentials, settled, three};
@@ -59,6 +60,23 @@ fn a_member_that_has_lost_its_address_takes_the_new_server_certificate_at_once()
     let Some(Next::Do(Step::WriteCredentials(new))) = rotate(&w) else { panic!("{:?}", rotate(&w)) };
     assert_eq!(new.server_certificate, of_other().server_certificate);
     assert_eq!(new.shared, credentials().shared, "the others do not trust the new client pair yet");
+}
+
+#[test]
+fn a_moved_member_needs_no_quorum_to_take_the_new_server_certificate() {
+    let mut w = moved_during_a_change();
+    w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
+    let Some(Next::Do(Step::WriteCredentials(new))) = rotate(&w) else { panic!("{:?}", rotate(&w)) };
+    assert_eq!(new.server_certificate, of_other().server_certificate);
+}
+
+/// Its clients may use a name or another address, and still need their time to load the new CA.
+#[test]
+fn the_only_member_is_not_cut_off_by_a_new_address() {
+    let mut w = moved_during_a_change();
+    assert!(addresses::is_cut_off_until_certificate(&w));
+    w.etcd.membership = Membership::Confirmed(three()[..1].to_vec());
+    assert!(!addresses::is_cut_off_until_certificate(&w));
 }
 
 #[test]
