@@ -255,6 +255,13 @@ fn users_stay_on_while_a_running_hook_is_about_to_trust_a_consumer() {
 }
 
 #[test]
+fn a_single_unit_does_not_trust_a_retired_generation_again_in_the_hook_that_dropped_it() {
+    use Op::*;
+    let unfinished = [RotateCa, Authority("relation"), ByRole(false), Advance(0), Relate(2), ByRole(true)];
+    assert_eq!(play(2, &[&unfinished[..], &[Fortnight, LoseSecret]].concat()), Ok(()));
+}
+
+#[test]
 fn exactly_those_get_in_who_should() {
     let cases = (0..4usize, prop::collection::vec(ops(), 0..50));
     explore(Effort { cases: 40, max_shrink_iters: 300 }, cases, |(start, ops)| play(start, &ops));

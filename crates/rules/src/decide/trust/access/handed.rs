@@ -137,6 +137,13 @@ fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
     all
 }
 
+/// Whether this unit has removed a CA from its port trust. The databag lists that CA until the hook ends, which must not
+/// make the ports trust it again.
+fn is_dropped(w: &World, anchor: &Anchor) -> bool {
+    let trusted = &w.host.tls.port_trust.record.trust;
+    !trusted.is_empty() && !trusted.contains(anchor)
+}
+
 /// During `rotate-ca`, counts the named clients as one more related application. That application has pairs of the
 /// retired CAs when the rotation begins, and is `handed` a new pair as soon as the operator can issue one.
 fn add_named_clients(w: &World, access: &AccessList, handed: &mut Trust, now: &mut Trust) {
@@ -148,7 +155,7 @@ fn add_named_clients(w: &World, access: &AccessList, handed: &mut Trust, now: &m
         trust::current_generation(w, access).map(|goal| goal.anchor()).filter(|goal| !is_retired(&goal));
     let needed_before = UnitPortTrust::read(&w.peers.own).needed;
     if !goal.as_ref().is_some_and(|goal| needed_before.contains(goal)) {
-        handed.extend(needed_before.iter().filter(is_retired).cloned());
+        handed.extend(needed_before.iter().filter(is_retired).filter(|it| !is_dropped(w, it)).cloned());
     }
     match goal.filter(|goal| trust::is_everywhere(w, goal)) {
         Some(goal) => now.extend([goal]),
@@ -165,10 +172,7 @@ pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Del
     // Until this unit has published its port trust, as after a refresh from the Python charm, there is no record of
     // what it has handed out. The CAs of the pairs in its relations then take that record's place.
     let mut handed = if before.are_known() { before.handed.clone() } else { held.clone() };
-    // The databag may still list a CA that this hook has already removed from the port trust. That CA is left out, or a
-    // delay that runs for a different CA would make the ports trust it again.
-    let trusted = &w.host.tls.port_trust.record.trust;
-    handed.retain(|anchor| !before.are_known() || trusted.is_empty() || trusted.contains(anchor));
+    handed.retain(|anchor| !before.are_known() || !is_dropped(w, anchor));
     add_named_clients(w, access, &mut handed, &mut now);
     let all = &now | &handed;
     if w.has_unread_credentials() {
