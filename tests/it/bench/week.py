@@ -58,7 +58,9 @@ def main(folder, count):
         for key, new in changes(number, number == count - 1):
             revision += 1
             change = field(1, f"/registry/{key}".encode()) + (field(2, new) if new else b"")
-            message = b"\x08" + varint(revision) + b"\x10" + varint(at * 1000) + field(3, change)
+            # Without its earliest time, a revision counts as recorded late.
+            times = b"\x10" + varint(at * 1000) + b"\x20" + varint(at * 1000)
+            message = b"\x08" + varint(revision) + times + field(3, change)
             content += varint(len(message)) + message
         name = f"{revision:019}-{first:019}-{stamp(at)}-{stamp(at + SECONDS)}-{0:016}-{0:08}"
         (timeline / "log" / name).write_bytes(content)
